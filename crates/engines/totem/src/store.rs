@@ -15,6 +15,12 @@ pub(crate) struct Store {
 }
 
 impl Store {
+    /// The store of a ring that has sent so many packets.
+    #[cfg(test)]
+    pub(crate) fn behind(released: u64) -> Store {
+        Store { released, packets: VecDeque::new(), aru: released }
+    }
+
     /// Up to where no packet is missing.
     pub(crate) fn aru(&self) -> u64 {
         self.aru

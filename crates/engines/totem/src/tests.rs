@@ -1,7 +1,7 @@
 //! Whole rings in a simulated network.
 //!
 //! A test `sNN` shows a scenario that a ring must stand, and a `pitfall` one that other rings did not.
-//! Numbers that wrap are none of them: all have 64 bits, and would last for longer than any ring.
+//! Those of the durable log are in `replica/tests`.
 
 mod chaos;
 mod explore;

@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_file_is_named() {
+    fn s42_a_damaged_file_is_named() {
         let folder = tempfile::tempdir().unwrap();
         for text in ["", "ring 1\n", "ring 1\nstart x\n", "ring 1\nstart 2"] {
             std::fs::write(folder.path().join("numbers"), text).unwrap();

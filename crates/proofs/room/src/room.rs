@@ -181,7 +181,7 @@ impl<P: Protocol> Room<P> {
             let ids: Vec<u64> = self.members.keys().copied().collect();
             let mut moved = false;
             for id in ids {
-                if self.disks.get(&id).is_some_and(|disk| !disk.held && disk.pending() > 0) {
+                if self.is_writing(id) {
                     self.sync(id, usize::MAX);
                     moved = true;
                 }
@@ -194,6 +194,20 @@ impl<P: Protocol> Room<P> {
             }
         }
         panic!("it does not come to rest");
+    }
+
+    /// One thing happens that can at this moment: a record becomes durable, or something arrives.
+    /// Returns whether there was any.
+    pub fn step(&mut self) -> bool {
+        if let Some(id) = self.members.keys().copied().find(|id| self.is_writing(*id)) {
+            self.sync(id, 1);
+            return true;
+        }
+        self.net.deliverable().into_iter().any(|(conn, side)| self.arrive(conn, side))
+    }
+
+    fn is_writing(&self, id: u64) -> bool {
+        self.disks.get(&id).is_some_and(|disk| !disk.held && disk.pending() > 0)
     }
 
     /// Lets time pass.

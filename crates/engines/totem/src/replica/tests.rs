@@ -1,6 +1,9 @@
 //! Whole ensembles of replicas.
 
+mod crashes;
+mod partitions;
 mod room;
+mod steps;
 
 use room::{Room, Setup, ms};
 

@@ -175,7 +175,7 @@ fn pitfall_8_a_node_that_answers_after_seconds_does_not_disturb_the_others() {
 }
 
 #[test]
-fn s31_a_process_that_stood_still_costs_the_others_two_rings() {
+fn s31_pitfall_2_a_process_that_stood_still_costs_the_others_two_rings() {
     let mut world = World::together(4, 1);
     let names = world.send(0, 1, 10);
     world.pause(2, ms(1000));
@@ -191,7 +191,8 @@ fn s31_a_process_that_stood_still_costs_the_others_two_rings() {
 }
 
 #[test]
-fn s32_s33_a_member_that_leaves_is_missed_at_once_if_it_is_heard_and_else_a_little_later() {
+fn s32_s33_pitfall_11_a_member_that_leaves_is_missed_at_once_if_it_is_heard_and_else_a_little_later()
+ {
     for (node, is_heard) in [(0, true), (1, true), (0, false), (1, false)] {
         let mut world = World::together(3, 1);
         if !is_heard {

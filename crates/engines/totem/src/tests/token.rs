@@ -4,6 +4,7 @@ use super::ms;
 use super::world::{Fate, World};
 use crate::message::Message;
 use crate::ring::State;
+use crate::store::{PACKETS_MAX, Store};
 use std::time::Duration;
 
 fn is_token(_: usize, _: usize, message: &Message) -> bool {
@@ -242,4 +243,38 @@ fn pitfall_10_a_token_of_an_older_ring_with_the_same_members_is_ignored() {
     world.run(ms(2000));
     assert_eq!((world.rings(), world.gatherings()), (rings, gatherings));
     assert!(world.judge.has(2, &names));
+}
+
+/// Numbers have 64 bits, so none wraps where those of other rings do.
+#[test]
+fn s12_s13_packets_and_hops_count_on_beyond_31_and_32_bits() {
+    for bound in [1_u64 << 31, 1 << 32] {
+        let mut world = World::together(3, 1);
+        assert!(world.run_until(ms(100), |world| world.member(0).held.is_some()));
+        let old = bound - 5;
+        for ring in world.hosts.iter_mut().filter_map(|host| host.ring.as_mut()) {
+            (ring.circle.store, ring.circle.delivered) = (Store::behind(old), old);
+            if let Some(token) = &mut ring.held {
+                (token.hop, token.seq, token.aru.upto) = (old, old, old);
+            }
+        }
+        let lost = world.lose(2, move |_, _, m| matches!(m, Message::Packet(p) if p.seq == bound));
+        let names = world.send(1, 20, 1000);
+        world.run(ms(100));
+        assert_eq!(lost.get(), 2);
+        assert!(is_undisturbed(&world) && world.judge.has(2, &names), "{:?}", world.events);
+        world.ends();
+    }
+}
+
+#[test]
+fn pitfall_7_a_token_that_is_far_ahead_of_all_packets_costs_a_ring_and_no_member() {
+    let mut world = World::together(3, 1);
+    assert!(world.run_until(ms(100), |world| world.member(0).held.is_some()));
+    let token = world.hosts[0].ring.as_mut().and_then(|ring| ring.held.as_mut()).unwrap();
+    token.seq += 2 * PACKETS_MAX as u64;
+    let names = world.send(1, 3, 10);
+    world.run(ms(1000));
+    assert!(world.is_whole() && world.judge.has(2, &names), "{:?}", world.events);
+    assert_eq!(world.member(2).figures().rings, 2);
 }

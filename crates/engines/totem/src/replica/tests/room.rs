@@ -1,8 +1,8 @@
 //! Replicas in a room: what the crate `room` must know of them.
 
-use crate::Timing;
 use crate::replica::message::Letter;
 use crate::replica::{Config, Durable, EPOCH, HISTORY, RING, Replica, Role, Status};
+use crate::{RingId, Timing};
 pub(super) use ::room::ms;
 use ::room::{Disk, Protocol};
 use base::{NodeId, Rng, Time, Zxid};
@@ -27,8 +27,8 @@ pub(super) struct Setup {
 /// What was ever seen.
 #[derive(Default)]
 pub(super) struct Truth {
-    /// The history of each epoch: which one was before it.
-    epochs: BTreeMap<u64, u64>,
+    /// The ring of each epoch that has begun.
+    epochs: BTreeMap<u64, RingId>,
 }
 
 fn configuration(voters: &[u64], learners: &[u64]) -> Configuration {
@@ -129,9 +129,12 @@ impl Protocol for Setup {
 
     fn check(room: &Room, seen: &mut Truth, id: u64) {
         let engine = &room.members[&id].engine;
+        let [durable, reserved] =
+            [EPOCH, RING].map(|name| room.disks[&id].register(name).cast_unsigned());
+        assert!(durable >> 16 <= reserved, "{id} has an epoch of a ring that it could make again");
         if engine.status().role == Role::Primary {
-            seen.epochs.insert(engine.epoch, id);
-            let durable = room.disks[&id].register(EPOCH).cast_unsigned();
+            let ring = *seen.epochs.entry(engine.epoch).or_insert(engine.here.0);
+            assert_eq!(ring, engine.here.0, "two rings decide in epoch {}", engine.epoch);
             assert!(durable >= engine.epoch, "{id} takes part in an epoch that it could forget");
         }
     }

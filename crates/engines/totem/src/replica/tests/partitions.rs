@@ -1,0 +1,127 @@
+//! The network falls apart, and heals: only a quorum decides, and what it has decided stays.
+
+use super::room::{Room, ms};
+use super::steps::{at_each_step, decide, with_items};
+use crate::replica::Role;
+use broadcast::{ReadLevel, View};
+
+#[test]
+fn s46_a_ring_of_a_minority_decides_nothing() {
+    let mut room = with_items(5, &["a"]);
+    for one in 1..=2 {
+        (3..=5).for_each(|other| room.cut(one, other));
+    }
+    room.run(ms(3000));
+    let status = room.status(1);
+    assert_eq!((status.role, status.members.len()), (Role::Minority, 2));
+    assert_eq!(room.members[&1].view, View::WithoutQuorum);
+    room.propose(1, &["void"]);
+    room.propose(4, &["b"]);
+    room.heal();
+    decide(&mut room, 1, "c");
+    room.assert_all(&["a", "b", "c"]);
+}
+
+/// Member 1 has the token when it is cut off, and logs three items. The others decide one.
+fn with_void_tail() -> (Room, Vec<broadcast::Context>) {
+    let mut room = with_items(3, &["a"]);
+    room.isolate(1);
+    let contexts = room.propose(1, &["x", "y", "z"]);
+    room.run(ms(3000));
+    room.propose(2, &["b"]);
+    assert_eq!([1, 3].map(|id| room.disks[&id].last()), [4, 2]);
+    (room, contexts)
+}
+
+#[test]
+fn s47_the_tail_of_a_minority_is_cut_and_never_acknowledged() {
+    let (mut room, contexts) = with_void_tail();
+    room.heal();
+    decide(&mut room, 1, "c");
+    room.assert_all(&["a", "b", "c"]);
+    assert_eq!(room.disks[&1].last(), 3);
+    assert!(contexts.iter().all(|context| room.outcome(1, *context).is_none()));
+}
+
+#[test]
+fn s48_the_history_of_the_later_epoch_wins_over_a_longer_one() {
+    let (mut room, _) = with_void_tail();
+    room.crash(2);
+    room.restart(3); // it forgets what is decided
+    room.heal_anew();
+    decide(&mut room, 1, "c");
+    room.assert_all(&["a", "b", "c"]);
+}
+
+/// Members 1 and 2 are a quorum of the three, and the others one of the five.
+#[test]
+fn s54_a_partition_at_any_step_of_a_change_leaves_at_most_one_side_that_decides() {
+    let (three, five): ((&[u64], &[u64]), _) =
+        ((&[1, 2, 3], &[4, 5]), (&[1, 2, 3, 4, 5][..], &[][..]));
+    for (from, to) in [(three, five), (five, three)] {
+        let change = || {
+            let mut room = Room::empty(from.0, from.1);
+            (1..=5).for_each(|id| room.start(id));
+            room.elect();
+            room.propose_only(3, &[&::room::members_item(to.0, to.1)]);
+            room
+        };
+        let mut sides = Vec::new();
+        at_each_step(change, |mut room| {
+            for one in 1..=2 {
+                (3..=5).for_each(|other| room.cut(one, other));
+            }
+            room.run(ms(1500));
+            sides.push([1, 5].map(|id| {
+                let context = room.propose(id, &["apart"])[0];
+                room.outcome(id, context).is_some()
+            }));
+            room.heal_anew();
+            decide(&mut room, 2, "together");
+        });
+        sides.dedup();
+        let is_growing = from == three;
+        assert_eq!(sides, [[is_growing, !is_growing], [false; 2], [!is_growing, is_growing]]);
+    }
+}
+
+#[test]
+fn s55_a_member_that_does_not_know_that_it_is_left_out_answers_no_read() {
+    for id in 1..=3 {
+        let mut room = with_items(3, &["a"]);
+        room.pause(id);
+        room.isolate(id);
+        room.run(ms(3000));
+        room.propose(id % 3 + 1, &["b"]);
+        assert_eq!((room.order().len(), room.status(id).role), (2, Role::Primary));
+        room.resume(id);
+        let read = room.read(id, ReadLevel::Linearizable);
+        room.run(ms(3000));
+        assert_eq!(room.read_at(id, read), None);
+    }
+}
+
+/// As the service does, the test proposes again what a new epoch has not brought.
+#[test]
+fn s56_pitfall_3_an_item_counts_once_at_whichever_step_the_ring_breaks() {
+    let write = || {
+        let mut room = with_items(3, &["a"]);
+        room.propose_only(2, &["b"]);
+        room
+    };
+    let mut again = 0;
+    for lost in [1, 3] {
+        at_each_step(write, |mut room| {
+            room.isolate(lost);
+            room.run(ms(1000));
+            if room.members[&2].outcomes.is_empty() {
+                again += 1;
+                room.propose(2, &["b"]);
+            }
+            room.heal();
+            decide(&mut room, lost, "c");
+            room.assert_all(&["a", "b", "c"]);
+        });
+    }
+    assert!(again > 0);
+}
