@@ -44,6 +44,8 @@ pub struct Capabilities {
     pub has_leases: bool,
     /// Whether operators choose how many voters must have a write, and which member leads.
     pub has_choice: bool,
+    /// Whether its messages may travel by UDP, beside the connections that all engines have.
+    pub has_datagrams: bool,
 }
 
 /// What an engine keeps on the disk.
@@ -87,6 +89,7 @@ impl EngineKind {
                 has_oracle: true,
                 has_leases: false,
                 has_choice: false,
+                has_datagrams: false,
             },
             EngineKind::Raft => Capabilities {
                 name: "raft",
@@ -99,6 +102,7 @@ impl EngineKind {
                 has_oracle: false,
                 has_leases: true,
                 has_choice: false,
+                has_datagrams: false,
             },
             EngineKind::Paxos => Capabilities {
                 name: "paxos",
@@ -111,6 +115,7 @@ impl EngineKind {
                 has_oracle: false,
                 has_leases: true,
                 has_choice: true,
+                has_datagrams: false,
             },
             EngineKind::Totem => Capabilities {
                 name: "totem",
@@ -123,6 +128,7 @@ impl EngineKind {
                 has_oracle: false,
                 has_leases: false,
                 has_choice: false,
+                has_datagrams: true,
             },
         }
     }

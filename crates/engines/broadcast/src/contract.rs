@@ -64,13 +64,14 @@ impl LinkId {
 ///
 /// - [`Output::Dial`] makes a link that sends to one address, which may be that of a multicast group.
 /// - [`Output::Listen`] opens one link for the port ([`Input::LinkUp`]). It brings what anybody sends
-///   there, so each datagram must name its sender, and prove it if strangers can reach the port.
+///   there, so each datagram must name its sender. The host keeps strangers out.
+/// - Links can be dialled while the port is open, and [`Output::Unlisten`] closes all of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Channel(pub u8);
 
 impl Channel {
     /// Why a host that has no datagrams refuses such a port.
-    pub const NO_DATAGRAMS: &str = "this version of Quorate has no datagrams between members";
+    pub const NO_DATAGRAMS: &str = "this server has no port for datagrams";
 
     /// The `n`th port for datagrams, `n` below 128.
     #[must_use]

@@ -174,10 +174,18 @@ impl Links {
             let link = LinkId(self.numbers);
             self.dialled.insert(node, link);
             self.insert(link, Some(node), Stage::Dialling, now);
-            let addresses = self.addresses.get(&node).or_else(|| members.addresses(node));
-            let addresses = addresses.expect("a member").clone();
+            let addresses = self.addresses_of(node, members).expect("a member").clone();
             out.push(Output::Dial { link, channel: PEERS, addresses });
         }
+    }
+
+    /// Where a member is dialled.
+    pub fn addresses_of<'a>(
+        &'a self,
+        node: NodeId,
+        members: &'a Configuration,
+    ) -> Option<&'a Addresses> {
+        self.addresses.get(&node).or_else(|| members.addresses(node))
     }
 
     /// Closes the connections that were dialled to those that are no members any more.

@@ -36,9 +36,11 @@ mod status;
 mod tests;
 #[cfg(test)]
 pub(crate) mod transcript;
+mod transport;
 
-pub use config::{Config, Durable, EPOCH, HISTORY, RING};
+pub use config::{Config, Durable, EPOCH, HISTORY, RING, Transport};
 pub use status::{Role, Status};
+pub use transport::DATAGRAMS;
 
 use crate::contract::{self, Event};
 use crate::{Ring, RingId, config as ring_config};
@@ -50,7 +52,7 @@ use bytes::Bytes;
 use epochs::Phase;
 use message::{Letter, Said};
 use peers::log::{Log, Stored};
-use peers::{Corrupt, Links, PEERS, Persisted};
+use peers::{Corrupt, Links, Persisted};
 use placing::Placing;
 use reads::Reads;
 use state::Fetching;
@@ -58,6 +60,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 use trace::Ensemble;
+use transport::Udp;
 
 /// The engine of one member: see the top of this file.
 #[derive(Clone, Debug)]
@@ -67,6 +70,7 @@ pub struct Replica {
     log: Log,
     journal: Persisted,
     links: Links,
+    udp: Udp,
     rng: Rng,
     timers: Timers<Timer>,
     /// The last epoch whose history this member has, on its disk.
@@ -116,6 +120,8 @@ enum Timer {
     Patience,
     /// A state that this member needs does not come.
     Fetch,
+    /// The offer of UDP is repeated.
+    Offer,
 }
 
 impl Replica {
@@ -140,7 +146,6 @@ impl Replica {
         let log = log.map_err(Corrupt)?;
         let mut links = Links::new(config.me, config.cluster, config.limits.patience());
         links.addresses = addresses;
-        out.push(Output::Listen { channel: PEERS, addresses: config.listen.clone() });
         let (reserved, epoch) = (ring.cast_unsigned(), epoch.cast_unsigned());
         let mut told = Vec::new();
         let known = log.configuration().1.members();
@@ -166,6 +171,7 @@ impl Replica {
             log,
             journal,
             links,
+            udp: Udp::default(),
             rng,
             timers: Timers::default(),
             epoch,
@@ -191,6 +197,7 @@ impl Replica {
             view: View::WithoutQuorum,
             told,
         };
+        replica.listen(out);
         replica.timers.set(Timer::Heartbeat, now + replica.config.limits.heartbeat);
         replica.allow(now, out);
         replica.settle(now, out);
@@ -269,7 +276,7 @@ impl Replica {
         match output {
             contract::Output::Cast { datagram } => self.cast(&datagram, out),
             contract::Output::Announce { datagram } => self.announce(&datagram, out),
-            contract::Output::Send { to, datagram } => self.send_to(to, &datagram, out),
+            contract::Output::Send { to, datagram } => self.send_each([to], &datagram, out),
             contract::Output::Reserve { number } => {
                 let record = Record::Register { name: RING, value: number.cast_signed() };
                 let lsn = self.journal.persist(record, out);
@@ -304,10 +311,8 @@ impl Replica {
     fn expired(&mut self, now: Time, out: &mut Vec<Output>) {
         while let Some(timer) = self.timers.expired(now) {
             match timer {
-                Timer::Listen => {
-                    let addresses = self.config.listen.clone();
-                    out.push(Output::Listen { channel: PEERS, addresses });
-                }
+                Timer::Listen => self.listen(out),
+                Timer::Offer => self.repeat_offer(now, out),
                 Timer::Heartbeat => self.heartbeat_due(now, out),
                 Timer::Patience => {
                     self.reads.forget();
@@ -329,6 +334,7 @@ impl Replica {
         self.ring.handle(now, contract::Input::Leave, &mut self.told);
         self.settle(now, out);
         self.links.end(out);
+        self.udp.end(out);
         self.say(View::Silent, out);
     }
 
@@ -363,11 +369,16 @@ impl Machine for Replica {
             Input::Heartbeat { link, letter } => {
                 self.links.send(link, &Letter::Touch { letter }, Lsn::ZERO, out);
             }
+            Input::LinkUp { link, channel: DATAGRAMS } => self.udp_up(link, now, out),
             Input::LinkUp { link, .. } => self.links.up::<Letter>(link, now, out),
             Input::LinkDown { link, reason } => self.link_down(link, reason, now, out),
+            Input::Received { link, bytes } if self.udp.is_inlet(link) => {
+                self.udp_received(&bytes, now);
+            }
             Input::Received { link, bytes } => self.received(link, bytes, now, out),
-            Input::ListenFailed { reason, .. } => {
-                tell(Ensemble::ListenFailed { port: "peers", reason }, out);
+            Input::ListenFailed { channel, reason } => {
+                let port = if channel == DATAGRAMS { "datagrams" } else { "peers" };
+                tell(Ensemble::ListenFailed { port, reason }, out);
                 self.timers.set(Timer::Listen, now + LISTEN_RETRY);
             }
             Input::Durable { upto } => self.durable(now, upto),

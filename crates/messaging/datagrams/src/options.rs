@@ -51,6 +51,18 @@ pub enum Reach {
     Broadcast(SocketAddrV4),
 }
 
+impl Reach {
+    /// The address at which all members hear, if there is one.
+    #[must_use]
+    pub fn group(&self) -> Option<SocketAddr> {
+        match self {
+            Reach::Each => None,
+            Reach::Multicast { group, .. } => Some(*group),
+            Reach::Broadcast(address) => Some(SocketAddr::V4(*address)),
+        }
+    }
+}
+
 impl Options {
     /// A member without others, which reaches each by a copy of its own, and has no keys.
     #[must_use]

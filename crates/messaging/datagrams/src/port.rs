@@ -263,10 +263,9 @@ impl Port {
         self.announce();
     }
 
-    /// Appends what has happened since the last call, in order. It does not wait. There is a bound
-    /// to it:
-    /// [`Port::wait`] returns at once if there is more.
-    pub fn receive(&mut self, events: &mut Vec<Event>) {
+    /// Appends what has happened since the last call, in order. It does not wait. Returns whether
+    /// that was all: there is a bound to it, and [`Port::wait`] returns at once if there is more.
+    pub fn receive(&mut self, events: &mut Vec<Event>) -> bool {
         let Port { guard, figures, inlet, group, links, .. } = self;
         let begin = events.len();
         let is_all = match group {
@@ -296,6 +295,7 @@ impl Port {
             self.complain(events);
         }
         self.announce();
+        is_all
     }
 
     /// Says what is wrong with the ways to others. What came from them before must have been said.

@@ -11,6 +11,9 @@ use std::time::Duration;
 /// A socket at which datagrams arrive.
 pub(crate) fn listener(address: SocketAddr) -> io::Result<UdpSocket> {
     let socket = new(address)?;
+    if address.is_ipv6() {
+        socket.set_only_v6(false)?;
+    }
     hear(&socket);
     socket.bind(&address.into()).map_err(|error| at(address, &error))?;
     Ok(socket.into())
@@ -28,11 +31,7 @@ pub(crate) fn connected(from: SocketAddr, to: SocketAddr) -> io::Result<UdpSocke
 
 /// The two sockets of a group: one hears, one sends. `None` if there is no such group.
 pub(crate) fn group(from: SocketAddr, reach: &Reach) -> io::Result<Option<(UdpSocket, UdpSocket)>> {
-    let address = match reach {
-        Reach::Each => return Ok(None),
-        Reach::Multicast { group, .. } => *group,
-        Reach::Broadcast(address) => SocketAddr::V4(*address),
-    };
+    let Some(address) = reach.group() else { return Ok(None) };
     let (inlet, outlet) = (new(address)?, sender(address)?);
     // Several members of a group may be on one host.
     inlet.set_reuse_address(true)?;

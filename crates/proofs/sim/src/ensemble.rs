@@ -12,7 +12,7 @@ use node::{EngineConfig, PaxosConfig, RaftConfig, RecentLimits, TotemConfig};
 use std::time::Duration;
 use wire::quorum::Membership;
 use world::chance::log_uniform;
-use world::net::Manners;
+use world::net::{DatagramFaults, GROUP, Manners, Net};
 use world::strikes::{self, Strike};
 use zab::Limits;
 
@@ -48,6 +48,30 @@ pub struct Ensemble {
     pub linearizable: u64,
     /// Whether observers keep no log, and fetch the whole state at each start.
     pub observers_forget: bool,
+    /// `None` if members use connections only.
+    pub udp: Option<Udp>,
+}
+
+/// How the members of a ring use UDP.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Udp {
+    /// Whether a packet goes to all at once.
+    pub has_group: bool,
+    /// A member without UDP, as while an operator changes the transport.
+    pub except: Option<NodeId>,
+    /// What happens to datagrams until the faults end.
+    pub faults: DatagramFaults,
+}
+
+impl Udp {
+    fn draw(rng: &mut Rng) -> Udp {
+        let [lost, doubled, late] = [(); 3].map(|()| *rng.pick(&[0, 2, 10, 50]));
+        Udp {
+            has_group: rng.one_in(2),
+            except: rng.one_in(4).then(|| NodeId(rng.between(1, 3))),
+            faults: DatagramFaults { lost, doubled, late },
+        }
+    }
 }
 
 /// The engine of a simulated ensemble.
@@ -125,6 +149,7 @@ impl Ensemble {
             read_only_after: None,
             linearizable: 0,
             observers_forget: false,
+            udp: None,
             joiners,
             reconfig: changes || rng.one_in(8),
             setup,
@@ -258,6 +283,8 @@ impl Options {
         let mut options = Options::draw_members(rng);
         if let Some(ensemble) = &mut options.ensemble {
             ensemble.engine = choose(draw_limits_of_elected(ensemble.limits.tick, rng));
+            let has_udp = engine.capabilities().has_datagrams && rng.one_in(2);
+            ensemble.udp = has_udp.then(|| Udp::draw(rng));
         }
         options
     }
@@ -329,6 +356,9 @@ impl Options {
                 config.engine.limits = *limits;
                 // A token visits all members, and the latency may be a tenth of this time.
                 config.engine.timing = totem::Timing::of(limits.election_timeout * 5);
+                if let Some(udp) = ensemble.udp.filter(|udp| udp.except != Some(node)) {
+                    config.engine.use_udp(udp.has_group.then(|| GROUP.to_owned()));
+                }
                 return EngineConfig::Totem(Box::new(config));
             }
             Engine::Other(other) => return (other.config)(node, &first),
@@ -384,6 +414,15 @@ impl Options {
             Some(ensemble) => (ensemble.latency, ensemble.limits.sync_time(), ensemble.cuts),
         };
         Manners { latency, patience, cuts }
+    }
+
+    /// The net between so many members.
+    pub(crate) fn net(&self, members: usize) -> Net {
+        let mut net = Net::new(members, self.manners());
+        if let Some(Ensemble { udp: Some(udp), .. }) = &self.ensemble {
+            net.datagram_faults = udp.faults;
+        }
+        net
     }
 
     /// How long it may take until all clients are served, once the faults have ended.

@@ -198,7 +198,7 @@ impl World {
             now: Time::from_millis(1000),
             queue: BTreeMap::new(),
             sequence: 0,
-            net: Net::new(sites.len(), options.manners()),
+            net: options.net(sites.len()),
             core: (0..sites.len()).collect(),
             sites,
             clients: Vec::new(),
@@ -267,6 +267,7 @@ impl World {
         let violation = violation.or(judged.err());
         self.reached.epochs = self.ledger.epochs() as u64;
         self.reached.dials = self.net.dials;
+        self.reached.datagrams = self.net.datagrams;
         Report {
             seed,
             options: self.options,

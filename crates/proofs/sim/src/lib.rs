@@ -45,7 +45,7 @@ mod workload;
 
 pub use apps::{Apps, recipe_names};
 pub use command::{Arguments, What};
-pub use ensemble::{Engine, Ensemble, OtherEngine};
+pub use ensemble::{Engine, Ensemble, OtherEngine, Udp};
 pub use minimize::minimize;
 pub use options::{Fault, Options};
 pub use report::{Ending, Reached, Report};

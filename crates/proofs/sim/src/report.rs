@@ -54,6 +54,7 @@ pub struct Reached {
     pub reloads: u64,
     pub log_reads: u64,
     pub dials: u64,
+    pub datagrams: u64,
     pub ended: u64,
     pub linearizable_reads: u64,
     pub read_only_sessions: u64,
@@ -84,7 +85,7 @@ impl Reached {
         }
     }
 
-    fn counters(&mut self) -> [&mut u64; 37] {
+    fn counters(&mut self) -> [&mut u64; 38] {
         [
             &mut self.events,
             &mut self.starts,
@@ -115,6 +116,7 @@ impl Reached {
             &mut self.reloads,
             &mut self.log_reads,
             &mut self.dials,
+            &mut self.datagrams,
             &mut self.ended,
             &mut self.linearizable_reads,
             &mut self.read_only_sessions,
@@ -135,7 +137,7 @@ impl fmt::Display for Reached {
         writeln!(
             f,
             "elections {}, leaders {}, epochs {}, followers and observers {}, dials {}; DIFF {}, \
-             TRUNC {}, SNAP {}, reloads {}, logs read {}",
+             TRUNC {}, SNAP {}, reloads {}, logs read {}; datagrams {}",
             self.elections,
             self.leaders,
             self.epochs,
@@ -145,7 +147,8 @@ impl fmt::Display for Reached {
             self.truncs,
             self.snaps,
             self.reloads,
-            self.log_reads
+            self.log_reads,
+            self.datagrams
         )?;
         writeln!(
             f,

@@ -202,6 +202,7 @@ fn ensembles_over_totem_converge_and_reach_what_matters() {
     assert!(failed.is_empty(), "{}", failed[0]);
     let judged = &reached.judged;
     for (count, least) in [
+        (reached.datagrams, 10_000),
         (reached.leaders, 150),
         (reached.renewals, 200),
         (reached.snapshots, 300),

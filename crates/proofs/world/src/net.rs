@@ -9,6 +9,7 @@
 //! connection ends.
 
 mod pipe;
+mod udp;
 
 use crate::chance::{around, between};
 use base::{Rng, Time};
@@ -18,6 +19,8 @@ pub use pipe::Packet;
 use pipe::Pipe;
 use std::collections::BTreeMap;
 use std::time::Duration;
+use udp::Udp;
+pub use udp::{DatagramFaults, GROUP};
 
 /// One side of a connection.
 #[derive(Clone, Copy, Debug)]
@@ -62,6 +65,8 @@ pub enum Event {
         /// The side that has sent it.
         side: usize,
     },
+    /// A datagram arrives, or a link for datagrams is up.
+    Udp { number: u64 },
 }
 
 /// Something that a member learns about a connection.
@@ -133,6 +138,11 @@ pub struct Net {
     pub due: Vec<(Duration, Event)>,
     /// The number of times that any member has dialled.
     pub dials: u64,
+    udp: Udp,
+    /// What happens to datagrams.
+    pub datagram_faults: DatagramFaults,
+    /// The number of datagrams that were carried.
+    pub datagrams: u64,
 }
 
 impl Net {
@@ -153,6 +163,9 @@ impl Net {
             peers: vec![BTreeMap::new(); members],
             due: Vec::new(),
             dials: 0,
+            udp: Udp::default(),
+            datagram_faults: DatagramFaults::default(),
+            datagrams: 0,
         }
     }
 
@@ -189,6 +202,7 @@ impl Net {
     pub fn unblock_all(&mut self) {
         self.blocked.fill(0);
         self.slow.fill(1);
+        self.datagram_faults = DatagramFaults::default();
     }
 
     /// The member whose process must run for this event to have an effect, if there is one.
@@ -196,6 +210,7 @@ impl Net {
     pub fn target(&self, event: &Event) -> Option<usize> {
         let (conn, side) = match *event {
             Event::Dialed { .. } => return None,
+            Event::Udp { number } => return self.udp.target(number),
             Event::Up { conn, side } => (conn, side),
             Event::Flow { conn, side } => (conn, 1 - side),
         };
@@ -208,6 +223,7 @@ impl Net {
             Event::Dialed { conn } => self.dialed(now, conn, rng),
             Event::Up { conn, side } => self.up(conn, side),
             Event::Flow { conn, side } => self.flow(now, conn, side, rng),
+            Event::Udp { number } => self.udp.arrive(number),
         }
     }
 
@@ -215,6 +231,9 @@ impl Net {
     /// channel.
     pub fn listen(&mut self, member: usize, channel: Channel, addresses: &Addresses) {
         self.unlisten(member, Some(channel));
+        if channel.carries_datagrams() {
+            return self.listen_udp(member, channel, addresses);
+        }
         for address in addresses.iter() {
             self.listening.insert(address.clone(), (member, channel));
         }
@@ -222,6 +241,9 @@ impl Net {
 
     /// Lets a member accept no more connections on this channel, or on any channel if it is `None`.
     pub fn unlisten(&mut self, member: usize, channel: Option<Channel>) {
+        if channel.is_none_or(Channel::carries_datagrams) {
+            self.udp.unlisten(member);
+        }
         self.listening.retain(|_, (owner, on)| {
             *owner != member || channel.is_some_and(|channel| *on != channel)
         });
@@ -236,6 +258,9 @@ impl Net {
         addresses: Addresses,
         rng: &mut Rng,
     ) {
+        if channel.carries_datagrams() {
+            return self.dial_udp((member, link), channel, addresses);
+        }
         self.dials += 1;
         let us = End { member, link, alive: true };
         let them = End { alive: false, ..us };
@@ -254,9 +279,6 @@ impl Net {
     /// The request for a connection arrives, and is accepted or refused, or a block stops it.
     fn dialed(&mut self, now: Time, id: u64, rng: &mut Rng) -> Option<News> {
         let conn = self.conns.get(&id)?;
-        if conn.channel.carries_datagrams() {
-            return Some(self.dial_failed(id, Channel::NO_DATAGRAMS));
-        }
         let (from, until) = (conn.ends[0].member, conn.until);
         // The first of the addresses on which a member listens.
         let listening = |address: &String| self.listening.get(address).copied();
@@ -272,8 +294,7 @@ impl Net {
             self.due.push((again, Event::Dialed { conn: id }));
             return None;
         }
-        let link = LinkId::accepted(self.accepted[to]);
-        self.accepted[to] += 1;
+        let link = self.next_accepted(to);
         let delay = self.latency(to, from, rng);
         let conn = self.conns.get_mut(&id).expect("the connection was found above");
         conn.ends[1] = End { member: to, link, alive: true };
@@ -283,6 +304,11 @@ impl Net {
         self.due.push((Duration::ZERO, Event::Up { conn: id, side: 1 }));
         self.due.push((delay, Event::Up { conn: id, side: 0 }));
         None
+    }
+
+    fn next_accepted(&mut self, member: usize) -> LinkId {
+        self.accepted[member] += 1;
+        LinkId::accepted(self.accepted[member] - 1)
     }
 
     fn dial_failed(&mut self, id: u64, reason: &'static str) -> News {
@@ -318,7 +344,9 @@ impl Net {
         bytes: Bytes,
         rng: &mut Rng,
     ) {
-        let Some((id, side)) = self.links[member].get(&link).copied() else { return };
+        let Some((id, side)) = self.links[member].get(&link).copied() else {
+            return self.send_udp((member, link), &bytes, rng);
+        };
         self.push(now, (id, side), Packet::Bytes(bytes), Duration::ZERO, rng);
     }
 
@@ -346,7 +374,9 @@ impl Net {
 
     /// Closes a member's end of a connection. What it sent before still arrives.
     pub fn finish(&mut self, now: Time, member: usize, link: LinkId, rng: &mut Rng) {
-        let Some((id, side)) = self.links[member].remove(&link) else { return };
+        let Some((id, side)) = self.links[member].remove(&link) else {
+            return self.udp.close(member, link);
+        };
         self.peers[member].remove(&link);
         let Some(conn) = self.conns.get_mut(&id) else { return };
         conn.ends[side].alive = false;

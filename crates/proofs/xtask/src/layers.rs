@@ -75,6 +75,8 @@ pub(crate) const LAYERS: &[(&str, &[&str])] = &[
             "raft",
             "paxos",
             "totem",
+            "datagrams",
+            "sealing",
             "tree",
             "reconcile",
             "auth",

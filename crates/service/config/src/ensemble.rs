@@ -11,6 +11,7 @@ mod engine;
 mod lines;
 mod my_id;
 mod times;
+mod udp;
 
 use std::num::NonZeroU32;
 use std::path::{Path, PathBuf};

@@ -34,7 +34,7 @@ pub use model::{
     Admin, Audit, Auth, BetweenServers, Certificates, Config, ConnectionThrottle, Containers,
     DigestAlgorithm, Encryption, Engine, Ensemble, Features, Files, FurtherSchemes, Kerberos,
     Limits, Listen, Logins, MemberGuests, MemberLogins, MetricsPort, OwnLogin, RequestThrottle,
-    Secret, Sessions, SnapshotCompression, Speaks, Storage, Times, Tls, Users, Web, Words,
+    Secret, Sessions, SnapshotCompression, Speaks, Storage, Times, Tls, Udp, Users, Web, Words,
 };
 pub use sources::{Loaded, Sources};
 pub use start_script::{START_SCRIPTS, Script, Variable, variable_after};

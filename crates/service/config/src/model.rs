@@ -18,7 +18,7 @@ mod tls;
 mod web;
 
 pub use audit::Audit;
-pub use ensemble::{Engine, Ensemble, Files, Times};
+pub use ensemble::{Engine, Ensemble, Files, Times, Udp};
 pub use logins::{FurtherSchemes, Kerberos, Logins, MemberGuests, MemberLogins, OwnLogin, Users};
 pub use tls::{BetweenServers, Certificates, Tls};
 pub use web::{Admin, Encryption, MetricsPort, Web};

@@ -260,6 +260,13 @@ impl Settings {
         });
     }
 
+    /// Rejects the value of this key, if it has one.
+    pub(crate) fn reject_key(&mut self, name: &str, wrong: &str, allowed: &str) {
+        if let Some(setting) = self.setting(name).cloned() {
+            self.reject(setting.key, &setting.entry, wrong.to_owned(), allowed.to_owned());
+        }
+    }
+
     pub(crate) fn refuse(&mut self, key: &Key, entry: &Entry, reason: &str, allowed: String) {
         self.errors.push(Error::Refused {
             at: entry.at.clone(),

@@ -15,7 +15,7 @@ pub(crate) struct Counters {
     pub(crate) slow_syncs: u64,
     /// Sizes of the proposals of this server as leader.
     pub(crate) proposal_sizes: Sizes,
-    /// What the ring had counted at the last decision or event. Only the driver's block has it.
+    /// What the ring had counted at the last timer or event. Only the driver's block has it.
     pub(crate) ring: Option<RingGauges>,
 }
 

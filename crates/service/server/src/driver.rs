@@ -174,6 +174,7 @@ impl Driver {
         if timer && self.deadline().is_some_and(|deadline| deadline <= started) {
             self.handle(Input::TimerExpired { wall: self.clock.wall() });
             self.count_queued();
+            self.count_ring();
         }
         match pace {
             Pace::Overlapped => self.overlap(inbox),
@@ -201,7 +202,8 @@ impl Driver {
     /// of new ones, and the messages that follow from both leave together.
     fn take_in(&mut self, mut facts: Vec<Fact>) {
         for fact in facts.drain(..) {
-            let Some(input) = self.peers.admit(fact, self.clock.wall()) else { continue };
+            let wall = self.clock.wall();
+            let Some(input) = self.peers.admit(fact, wall) else { continue };
             let mut heard = None;
             if let Input::Received { link, .. } = &input
                 && !self.samples.is_empty()
@@ -211,6 +213,9 @@ impl Driver {
             self.handle(input);
             if let Some((link, decided)) = heard {
                 self.count_acks(link, decided);
+            }
+            while let Some(input) = self.peers.next_datagram(wall) {
+                self.handle(input);
             }
         }
         self.facts = facts;
@@ -405,10 +410,10 @@ impl Driver {
             && let Some(status) = self.member.status()
         {
             self.count_decided();
-            let (ring, now) = (self.ring(), self.clock.now());
+            self.count_ring();
+            let now = self.clock.now();
             let journey = &mut self.journey;
             self.published.counters(|counters| {
-                counters.ring = ring;
                 journey.happened(moved, &status, now, counters);
             });
         }

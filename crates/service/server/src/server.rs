@@ -8,12 +8,16 @@
 //! those that were read, and waits up to 2 s until the clients have their answers. Then a leader
 //! hands over to another member if its engine can, and the threads and the files are closed.
 
+mod error;
+
+pub use error::StartError;
+
 use crate::clock::Clock;
 use crate::configuration;
 use crate::connection::{Handshakes, HandshakesError};
 use crate::counters::millis;
 use crate::driver::{Deadline, Driver, Parts};
-use crate::engine::{self, EngineError};
+use crate::engine;
 use crate::failure::Failure;
 use crate::handle::Handle;
 use crate::hub::{Hub, SharedHub};
@@ -30,23 +34,21 @@ use crate::recovered::{self, Found, Took};
 use crate::relief::{self, Relief};
 use crate::restore;
 use crate::service::Service;
-use crate::settings::Settings;
+use crate::settings::{Settings, udp};
 use crate::snapshots::Snapshots;
 use crate::threads;
 use crate::tickets;
-use ::migration::MigrateError;
 use base::Rng;
 use config::{Config, Listen, Speaks};
 use metrics::Metrics;
 use node::{Member, RecoverError};
 use std::io;
 use std::net::SocketAddr;
-use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
-use storage::{DirLock, Disk, LockError, RestoreError, StdDisk};
+use storage::{DirLock, Disk, StdDisk};
 use tokio::runtime::Runtime;
 use tokio::sync::Notify;
 
@@ -58,127 +60,6 @@ pub struct Options {
     pub workers: usize,
     /// The version that `srvr` shows, in the form of [`words::full_version`].
     pub version: String,
-}
-
-/// Why a server did not start.
-#[derive(Debug, thiserror::Error)]
-pub enum StartError {
-    /// The data directory is missing or cannot be used, or another server has it.
-    #[error(transparent)]
-    DataDir(#[from] LockError),
-    /// The port for clients cannot be opened.
-    #[error("cannot listen on {address}: {source}{}", advice(source))]
-    Listen {
-        /// The host and the port, as configured.
-        address: String,
-        /// The system's error.
-        source: io::Error,
-    },
-    /// What is in the data directory was refused.
-    #[error("{0}")]
-    Recover(#[from] RecoverError),
-    /// The ensemble has removed this server. If it started with its old list of servers, it and
-    /// others that were removed as well might take themselves for the ensemble.
-    #[error(
-        "{}: this server is {me}, and by the configuration {version} the servers are {servers}: it \
-         has been removed. Remove that file to start it as one that joins: the command line must \
-         list the servers as they are now, and this one",
-        path.display()
-    )]
-    Removed {
-        /// This server's number.
-        me: i64,
-        /// The version of the configuration in force, in hex.
-        version: String,
-        /// The numbers of the servers in that configuration.
-        servers: String,
-        /// The file that holds that configuration.
-        path: PathBuf,
-    },
-    /// The data is that of another engine, or the engine cannot run with these members.
-    #[error("{0}")]
-    Engine(#[from] EngineError),
-    /// An authentication scheme that is enforced does not exist.
-    #[error("enforce.auth.schemes: no such scheme: {}", .0.0.as_deref().unwrap_or("(none)"))]
-    Auth(auth::UnknownScheme),
-    /// The certificates cannot be used.
-    #[error("TLS: {0}")]
-    Tls(#[from] tls::Error),
-    /// The keys or the rules for Kerberos cannot be used.
-    #[error("Kerberos: {0}")]
-    Kerberos(String),
-    /// The system gives no threads or no randomness.
-    #[error("the system refuses what a server needs: {0}")]
-    System(io::Error),
-}
-
-fn advice(error: &io::Error) -> &'static str {
-    if error.kind() == io::ErrorKind::AddrInUse {
-        "; is another server running? choose another clientPort"
-    } else {
-        ""
-    }
-}
-
-impl StartError {
-    /// The exit code of the process, with ZooKeeper's numbers.
-    #[must_use]
-    pub fn exit_code(&self) -> u8 {
-        match self {
-            StartError::Auth(_)
-            | StartError::Tls(_)
-            | StartError::Kerberos(_)
-            | StartError::Removed { .. } => 2,
-            StartError::Engine(
-                EngineError::Members(_) | EngineError::Alone(_) | EngineError::WriteQuorum(_),
-            )
-            | StartError::Recover(RecoverError::Members(_)) => 2,
-            StartError::Engine(
-                EngineError::OtherData { .. } | EngineError::Data(MigrateError::TwoData { .. }),
-            )
-            | StartError::DataDir(_) => 3,
-            StartError::Engine(EngineError::Data(MigrateError::Storage(error))) => {
-                storage_exit_code(error)
-            }
-            StartError::Engine(EngineError::Data(_)) => 1,
-            StartError::Recover(RecoverError::Restore(RestoreError::Storage(error)))
-            | StartError::Recover(RecoverError::Storage(error)) => storage_exit_code(error),
-            StartError::Recover(
-                RecoverError::Slots { .. }
-                | RecoverError::SnapshotLost { .. }
-                | RecoverError::Engine(_),
-            )
-            | StartError::Recover(RecoverError::Restore(
-                RestoreError::Target(_) | RestoreError::Snapshot { .. },
-            ))
-            | StartError::Listen { .. }
-            | StartError::System(_) => 1,
-        }
-    }
-}
-
-fn storage_exit_code(error: &storage::Error) -> u8 {
-    use storage::Error;
-    match error {
-        Error::MissingDir(_)
-        | Error::LostLogs(_)
-        | Error::SnapshotsAmongLogs(_)
-        | Error::LogsAmongSnapshots(_) => 3,
-        Error::Io { source, .. } if source.kind() == io::ErrorKind::PermissionDenied => 3,
-        Error::Io { .. }
-        | Error::NoFiles { .. }
-        | Error::Poisoned
-        | Error::Corrupt { .. }
-        | Error::RecordTooLong { .. }
-        | Error::Gap { .. }
-        | Error::NoSnapshot(_)
-        | Error::NoValidSnapshot { .. }
-        | Error::NotInLog { .. }
-        | Error::TooLate { .. }
-        | Error::Superseded { .. }
-        | Error::BadFile { .. }
-        | Error::Journal(_) => 1,
-    }
 }
 
 /// A server that serves.
@@ -413,8 +294,12 @@ where
     D: Disk + Send + Sync + 'static,
 {
     let mut rng = seed()?;
-    let Entrances { ports, handshakes, peers, .. } = entrances;
+    let Entrances { ports, handshakes, mut peers, .. } = entrances;
     let dirs = settings.dirs();
+    if let Some(options) = &mut peers.udp {
+        let taken = udp::incarnation(disk, &settings.config.storage.data_dir, clock.wall());
+        options.incarnation = taken.map_err(RecoverError::Storage)?;
+    }
     let Found { tree, slots, restored, start, took } = found;
     let hub = Arc::new(Hub::new(tree));
     let snapshots = if settings.keeps_nothing() {

@@ -1,6 +1,7 @@
 //! Turns the server's configuration into that of each part.
 
 mod certificates;
+pub(crate) mod udp;
 
 use crate::engine::{self, EngineError};
 use crate::peers::{self, PeerLogins, PeerSettings};
@@ -156,12 +157,14 @@ impl Settings {
                 tcp_keepalive: ensemble.tcp_keepalive,
                 tls,
                 logins: members.map(|members| peer_logins(members, ensemble)).transpose()?,
+                udp: udp::options(ensemble)?,
             },
             None => PeerSettings {
                 connect_timeout: CONNECT_TIMEOUT,
                 tcp_keepalive: false,
                 tls,
                 logins: None,
+                udp: None,
             },
         })
     }

@@ -108,6 +108,12 @@ pub struct RingGauges {
     pub tokens_lost: i64,
     /// Rings that it has been in.
     pub changes: i64,
+    /// Datagrams that it has sent by UDP.
+    pub datagrams_sent: i64,
+    /// Datagrams of other members that have come by UDP.
+    pub datagrams_received: i64,
+    /// Datagrams that it has dropped: those of strangers, replays and garbage.
+    pub datagrams_refused: i64,
 }
 
 /// The quotas of one namespace, the first component of a path, and how much of them is used.
@@ -179,6 +185,9 @@ impl RingGauges {
             ("ring_tokens_resent", self.tokens_resent),
             ("ring_tokens_lost", self.tokens_lost),
             ("ring_changes", self.changes),
+            ("ring_datagrams_sent", self.datagrams_sent),
+            ("ring_datagrams_received", self.datagrams_received),
+            ("ring_datagrams_refused", self.datagrams_refused),
         ] {
             visit(name, value.into());
         }
@@ -222,6 +231,9 @@ pub(crate) const OTHER_GAUGES: &[Declared] = &[
     gauge("ring_tokens_resent", "ring", "Tokens that this member has sent again."),
     gauge("ring_tokens_lost", "ring", "Times that the token was lost."),
     gauge("ring_changes", "ring", "Rings that this member has been in since its start."),
+    gauge("ring_datagrams_sent", "ring", "Datagrams that this member has sent by UDP."),
+    gauge("ring_datagrams_received", "ring", "Datagrams of members that have come by UDP."),
+    gauge("ring_datagrams_refused", "ring", "Datagrams of strangers, replays and garbage."),
 ];
 
 const fn gauge(name: &'static str, group: &'static str, help: &'static str) -> Declared {

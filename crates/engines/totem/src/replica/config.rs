@@ -27,6 +27,19 @@ pub struct Config {
     /// Sizes of the ring. Its largest message follows from the largest frame in `limits`, which holds
     /// any item.
     pub sizes: config::Limits,
+    /// How the ring's datagrams travel. [`Config::use_udp`] also sets the sizes for it.
+    pub transport: Transport,
+}
+
+/// How the ring's datagrams travel. Two members that differ in it use their connection.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Transport {
+    /// By the connections between the members.
+    Connections,
+    /// By UDP, a copy for each member.
+    Unicast,
+    /// By UDP, each packet once to this multicast or broadcast address.
+    Group(String),
 }
 
 impl Config {
@@ -38,8 +51,15 @@ impl Config {
         let defaults = config::Limits::default();
         let sizes = config::Limits { datagram: 64 << 10, window: 4 << 20, ..defaults };
         let (limits, timing) = (peers::Limits::default(), config::Timing::default());
-        let alike = Vec::new();
-        Config { me, cluster, listen, initial, limits, timing, alike, sizes }
+        let (alike, transport) = (Vec::new(), Transport::Connections);
+        Config { me, cluster, listen, initial, limits, timing, alike, sizes, transport }
+    }
+
+    /// Has datagrams travel by UDP, packets to the address of a group if there is one. They then fit
+    /// into the frames of a network, and those of a rotation into the buffer of a socket.
+    pub fn use_udp(&mut self, group: Option<String>) {
+        self.transport = group.map_or(Transport::Unicast, Transport::Group);
+        self.sizes = config::Limits::default();
     }
 }
 

@@ -1,4 +1,4 @@
-//! Connections: they carry the datagrams of the ring, and states.
+//! Connections: what members tell each other beside the ring, and what the loss of one means.
 
 use super::message::{Letter, Members};
 use super::{Replica, Timer, tell};
@@ -6,48 +6,12 @@ use crate::contract;
 use base::{Lsn, Machine, NodeId, Time};
 use broadcast::{LinkId, Output, View};
 use bytes::Bytes;
-use peers::{Configuration, Message, Next};
+use peers::{Configuration, Next};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use trace::Ensemble;
 
 impl Replica {
-    /// Sends a datagram to the other members of the ring.
-    pub(super) fn cast(&mut self, datagram: &Bytes, out: &mut Vec<Output>) {
-        let members = self.ring.audience().to_vec();
-        self.send_all(members, datagram, out);
-    }
-
-    /// Sends a datagram to all whom this member can reach.
-    pub(super) fn announce(&mut self, datagram: &Bytes, out: &mut Vec<Output>) {
-        let nodes: BTreeSet<NodeId> = self.links.ready().map(|(_, node)| node).collect();
-        self.send_all(nodes, datagram, out);
-    }
-
-    pub(super) fn send_to(&mut self, to: NodeId, datagram: &Bytes, out: &mut Vec<Output>) {
-        self.send_all([to], datagram, out);
-    }
-
-    /// The frame is made once for all.
-    fn send_all(
-        &mut self,
-        nodes: impl IntoIterator<Item = NodeId>,
-        datagram: &Bytes,
-        out: &mut Vec<Output>,
-    ) {
-        let mut frames: [Option<Bytes>; 2] = [None, None];
-        for node in nodes.into_iter().filter(|node| *node != self.config.me) {
-            let Some(link) = self.links.either(node) else { continue };
-            let is_back = link.is_accepted();
-            let frame = frames[usize::from(is_back)].get_or_insert_with(|| {
-                let mut frame = Vec::with_capacity(datagram.len() + 16);
-                Letter::Datagram { datagram: datagram.clone(), is_back }.put(&mut frame);
-                frame.into()
-            });
-            self.links.send_frame(link, frame.clone(), Lsn::ZERO, out);
-        }
-    }
-
     /// Handles every message that is complete with these bytes.
     pub(super) fn received(
         &mut self,
@@ -63,8 +27,10 @@ impl Replica {
                 Next::Nothing => return,
                 Next::Message(from, letter) => self.letter(from, link, letter, now, out),
                 Next::Ready(_) | Next::Greeted => {
-                    let (settings, is_back) = (self.config.alike.clone(), link.is_accepted());
-                    self.links.send(link, &Letter::Alike { settings, is_back }, Lsn::ZERO, out);
+                    if let Some(node) = self.links.node(link) {
+                        self.udp.hang_up(node, out);
+                    }
+                    self.tell_settings(link, out);
                     self.tell_members(link, out);
                     self.ring.handle(now, contract::Input::Opened, &mut self.told);
                     self.fetch_due(now, out);
@@ -87,7 +53,10 @@ impl Replica {
         out: &mut Vec<Output>,
     ) -> Result<(), String> {
         match letter {
-            Letter::Alike { settings, .. } => return self.compare_settings(&settings),
+            Letter::Alike { settings, .. } => {
+                self.compare_settings(&settings).inspect_err(|_| self.udp.forget(from, out))?;
+                self.take_offer(from, &settings, now, out);
+            }
             Letter::Datagram { datagram, .. } => {
                 let input = contract::Input::Received { from, datagram };
                 self.ring.handle(now, input, &mut self.told);
@@ -103,6 +72,12 @@ impl Replica {
             }
         }
         Ok(())
+    }
+
+    pub(super) fn tell_settings(&mut self, link: LinkId, out: &mut Vec<Output>) {
+        let settings = self.config.alike.iter().cloned().chain(self.offer()).collect();
+        let letter = Letter::Alike { settings, is_back: link.is_accepted() };
+        self.links.send(link, &letter, Lsn::ZERO, out);
     }
 
     /// # Errors
@@ -231,10 +206,12 @@ impl Replica {
         out: &mut Vec<Output>,
     ) {
         self.state_lost(link, now, out);
+        self.udp.down(link);
         if let Some((node, _)) = self.links.down(link, now, &mut self.rng)
             && self.links.either(node).is_none()
         {
             self.added.remove(&node);
+            self.udp.forget(node, out);
             self.allow(now, out);
             self.ring.handle(now, contract::Input::Closed { node }, &mut self.told);
         }

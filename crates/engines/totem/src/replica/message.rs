@@ -88,7 +88,8 @@ pub(crate) enum Letter {
         history: u64,
         from: NodeId,
     },
-    /// The settings that all members need alike. Each side sends it before anything else.
+    /// The settings that all members need alike, and the offer of UDP. Each side sends it before
+    /// anything else.
     Alike {
         settings: Vec<String>,
         is_back: bool,

@@ -3,6 +3,7 @@
 use broadcast::{EngineKind, Store};
 use wire::quorum::Membership;
 
+use super::udp;
 use crate::model::Engine;
 use crate::settings::Settings;
 
@@ -16,6 +17,7 @@ pub(super) fn engine(settings: &mut Settings, committed: &Membership) -> Engine 
         (has_journal, &["quorate.cluster", "quorate.join"][..]),
         (capabilities.has_leases, &["quorate.leaseDriftPercent"]),
         (capabilities.has_choice, &["quorate.paxos.writeQuorum", "quorate.paxos.priority"]),
+        (capabilities.has_datagrams, udp::KEYS),
     ];
     for key in own.iter().filter(|(is_known, _)| !is_known).flat_map(|(_, keys)| *keys) {
         warn(settings, key, &format!("engine is {kind}"));
@@ -24,18 +26,19 @@ pub(super) fn engine(settings: &mut Settings, committed: &Membership) -> Engine 
     for (key, why) in zookeepers.iter().filter(|(is_known, _)| !is_known).flat_map(|(_, k)| *k) {
         warn(settings, key, &why.replace("{}", capabilities.title));
     }
-    if !capabilities.has_oracle
-        && let Some(setting) = settings.setting("oraclePath").cloned()
-    {
+    if !capabilities.has_oracle {
         let wrong = format!("{} has no oracle: it always needs a majority", capabilities.title);
-        let allowed = "to leave the key out".to_owned();
-        settings.reject(setting.key, &setting.entry, wrong, allowed);
+        settings.reject_key("oraclePath", &wrong, "to leave the key out");
     }
     if committed.has_groups() && !capabilities.has_groups {
         let wrong = format!("{} decides by majorities, and there are groups", capabilities.title);
         let with_groups = EngineKind::ALL.into_iter().filter(|k| k.capabilities().has_groups);
         let names: Vec<&str> = with_groups.map(EngineKind::name).collect();
-        reject(settings, &wrong, &format!("{}, or no group.G and weight.N", names.join(", ")));
+        settings.reject_key(
+            "engine",
+            &wrong,
+            &format!("{}, or no group.G and weight.N", names.join(", ")),
+        );
     }
     let write_quorum =
         if capabilities.has_choice { write_quorum(settings, committed) } else { None };
@@ -49,6 +52,7 @@ pub(super) fn engine(settings: &mut Settings, committed: &Membership) -> Engine 
         lease_drift_percent: lease_drift_percent.filter(|_| capabilities.has_leases),
         write_quorum,
         priority: priority.try_into().unwrap_or(0),
+        udp: if capabilities.has_datagrams { udp::udp(settings, committed) } else { None },
     }
 }
 
@@ -98,7 +102,7 @@ pub(super) fn reject_alone(settings: &mut Settings) {
         let allowed = format!(
             "{default}, or servers of an ensemble (one alone with standaloneEnabled=false)"
         );
-        reject(settings, "this server runs alone", &allowed);
+        settings.reject_key("engine", "this server runs alone", &allowed);
     }
 }
 
@@ -109,15 +113,9 @@ fn chosen(settings: &Settings) -> EngineKind {
 }
 
 /// Warns that a key has no effect under this engine.
-fn warn(settings: &mut Settings, key: &str, why: &str) {
+pub(super) fn warn(settings: &mut Settings, key: &str, why: &str) {
     if let Some(setting) = settings.setting(key) {
         let at = setting.entry.at.clone();
         settings.warn(&at, format!("{key}: without effect: {why}"));
-    }
-}
-
-fn reject(settings: &mut Settings, wrong: &str, allowed: &str) {
-    if let Some(setting) = settings.setting("engine").cloned() {
-        settings.reject(setting.key, &setting.entry, wrong.to_owned(), allowed.to_owned());
     }
 }

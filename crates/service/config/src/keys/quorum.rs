@@ -32,6 +32,14 @@ pub(super) const ROWS: &[Key] = keys! {
         "Under Paxos: how many voters must have a write; a new leader needs all but one less; an extension";
     Own "quorate.paxos.priority" int(0, Count), Is("0"), Honoured,
         "Under Paxos: the voter with the largest number leads; an extension";
+    Own "quorate.totem.transport" Choice(&["tcp", "udp"]), Is("tcp"), Honoured,
+        "Under Totem: what carries the token and the packets, at the quorum port; an extension";
+    Own "quorate.totem.group" Text, Unset, Honoured,
+        "Under Totem by UDP: the multicast or broadcast address and port for packets; an extension";
+    Own "quorate.totem.interface" Text, Unset, Honoured,
+        "Under Totem by multicast: the network interface, if not that of the route; an extension";
+    Own "quorate.totem.keyFile" Path, Unset, Honoured,
+        "Under Totem by UDP: the shared keys that encrypt datagrams; an extension";
     Own "peerType" Choice(&["participant", "observer"]), Is("participant"),
         Inert("the server's own line says it; a difference is warned of"),
         "Whether this server votes";

@@ -1,5 +1,6 @@
 //! The settings of a member of an ensemble. Names in parentheses are the keys of `zoo.cfg`.
 
+use std::net::SocketAddr;
 use std::num::NonZeroU32;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -120,6 +121,20 @@ pub struct Engine {
     pub write_quorum: Option<u16>,
     /// Which voter leads (`quorate.paxos.priority`): the one with the largest number.
     pub priority: u32,
+    /// `None` if the engine's messages take connections (`quorate.totem.transport`).
+    pub udp: Option<Udp>,
+}
+
+/// How the members of a ring send datagrams by UDP.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Udp {
+    /// The multicast address or IPv4 broadcast address at which all members hear
+    /// (`quorate.totem.group`); `None` for a copy to each.
+    pub group: Option<SocketAddr>,
+    /// The network interface for multicast (`quorate.totem.interface`).
+    pub interface: Option<String>,
+    /// The keys that the members share (`quorate.totem.keyFile`); `None` for plain datagrams.
+    pub key_file: Option<PathBuf>,
 }
 
 /// The files that keep the configuration.

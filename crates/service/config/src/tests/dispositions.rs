@@ -8,6 +8,7 @@ fn sample(key: &Key) -> String {
     let text = match key.kind {
         Kind::Text if key.name == "authProvider.*" => SASL_PROVIDER,
         Kind::Text if key.name == "metricsProvider.className" => PROMETHEUS,
+        Kind::Text if key.name == "quorate.totem.group" => "239.192.0.2:2889",
         Kind::LenientBool if key.name == "ssl.clientHostnameVerification" => "true",
         Kind::Int { max: 65_535, .. } => "4321",
         Kind::Int { min: 3, max: 3, .. } => "3",
@@ -45,8 +46,12 @@ fn is_of_ensembles(key: &Key) -> bool {
 /// The base on which samples are tried: with what some keys need in order to matter.
 fn base(key: &Key, line: &str) -> Vec<u8> {
     let needs = match key.name {
-        "quorate.cluster" | "quorate.join" | "quorate.leaseDriftPercent" => RAFT,
-        name if name.starts_with("quorate.paxos.") => PAXOS,
+        "quorate.cluster" | "quorate.join" | "quorate.leaseDriftPercent" => {
+            &format!("engine=raft\n{SERVERS}")
+        }
+        name if name.starts_with("quorate.paxos.") => &format!("engine=paxos\n{SERVERS}"),
+        "quorate.totem.transport" => &format!("engine=totem\n{SERVERS}"),
+        name if name.starts_with("quorate.totem.") => &format!("{MULTICAST}{SERVERS}"),
         "sslQuorum" | "portUnification" => PEER_TLS,
         _ if is_of_ensembles(key) => SERVERS,
         "metricsProvider.className" => "",
@@ -77,12 +82,8 @@ const PROMETHEUS: &str = "org.apache.zookeeper.metrics.prometheus.PrometheusMetr
 /// An ensemble in which the fifth server observes.
 const SERVERS: &str = "initLimit=10\nsyncLimit=5\nserver.1=a:1:2\nserver.2=b:1:2\n\
     server.3=c:1:2\nserver.5=e:1:2:observer\n";
-/// The same over Raft.
-const RAFT: &str = "engine=raft\ninitLimit=10\nsyncLimit=5\nserver.1=a:1:2\nserver.2=b:1:2\n\
-    server.3=c:1:2\nserver.5=e:1:2:observer\n";
-/// The same over Paxos.
-const PAXOS: &str = "engine=paxos\ninitLimit=10\nsyncLimit=5\nserver.1=a:1:2\nserver.2=b:1:2\n\
-    server.3=c:1:2\nserver.5=e:1:2:observer\n";
+const MULTICAST: &str =
+    "engine=totem\nquorate.totem.transport=udp\nquorate.totem.group=239.192.0.1:2889\n";
 /// The files that TLS needs, for clients and between servers.
 const METRICS: &str = "metricsProvider.className=\
     org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider\n";

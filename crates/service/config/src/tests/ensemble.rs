@@ -531,3 +531,25 @@ fn what_an_engine_cannot_do_is_refused_or_warned_of() {
     "#]],
     );
 }
+
+#[test]
+fn datagrams_need_a_good_group_and_keys_where_connections_are_guarded() {
+    let lines = "initLimit=10\nsyncLimit=5\nserver.1=a:1:2\nserver.2=b:1:2\nserver.3=c:1:2\n";
+    let load = |more: &str| {
+        let text = complete(&format!("{lines}engine=totem\nquorate.totem.transport={more}"));
+        outcome(Sources::new().file("zoo.cfg", text.as_bytes()).my_id(1).config())
+    };
+    let tls =
+        "udp\nsslQuorum=true\nssl.quorum.keyStore.location=/k\nssl.quorum.trustStore.location=/t";
+    let outcomes = [
+        "UDP\nquorate.totem.group=[ff15::1]:2889 ",
+        "udp\nquorate.totem.group=239.192.0.1",
+        "udp\nquorate.totem.group=239.192.0.1:1",
+        "udp\nquorate.totem.group=[::1]:2889",
+        "udp\nquorate.totem.interface=eth0",
+        "tcp\nquorate.totem.keyFile=/keys",
+        tls,
+        &format!("{tls}\nquorate.totem.keyFile=/keys"),
+    ];
+    expect![[""]].assert_eq(&outcomes.map(load).concat());
+}

@@ -9,6 +9,7 @@ use broadcast::LinkId;
 use keeper::Submissions;
 use metrics::{Metrics, RingGauges, Sets, Summaries};
 use node::{PeerState, RingFigures};
+use sealing::Refused;
 use std::time::Duration;
 
 impl Driver {
@@ -33,9 +34,12 @@ impl Driver {
         });
     }
 
-    /// What the ring has counted, if this is one.
-    pub(super) fn ring(&self) -> Option<RingGauges> {
-        self.member.ring().map(gauges)
+    /// Publishes what the ring has counted, if this is one.
+    pub(super) fn count_ring(&self) {
+        if let Some(figures) = self.member.ring() {
+            let ring = gauges(figures, self.peers.udp_figures());
+            self.published.counters(|counters| counters.ring = Some(ring));
+        }
     }
 
     pub(super) fn count_decided(&mut self) {
@@ -43,26 +47,29 @@ impl Driver {
         else {
             return;
         };
-        let ring = self.ring();
         let (journey, latencies, serves) = (&mut self.journey, &mut self.latencies, self.serves);
         let wall = self.clock.wall();
         self.samples.decided(upto);
         self.published.counters(|counters| {
-            counters.ring = ring;
             journey.decided(upto, serves, counters);
             latencies.decided(upto, wall, serves, &mut counters.metrics.distributions);
         });
     }
 }
 
-fn gauges(figures: RingFigures) -> RingGauges {
+fn gauges(figures: RingFigures, udp: datagrams::Figures) -> RingGauges {
     let number = |count| i64::try_from(count).unwrap_or(i64::MAX);
+    // Multicast brings a member its own datagrams, which is no fault.
+    let Refused { foreign, strangers, damaged, replayed, twins, own: _ } = udp.refused;
     RingGauges {
         rotations: number(figures.rotations),
         packets_resent: number(figures.resent),
         tokens_resent: number(figures.tokens_resent),
         tokens_lost: number(figures.tokens_lost),
         changes: number(figures.rings),
+        datagrams_sent: number(udp.sent),
+        datagrams_received: number(udp.received),
+        datagrams_refused: number(foreign + strangers + damaged + replayed + twins),
     }
 }
 

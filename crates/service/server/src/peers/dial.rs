@@ -8,6 +8,7 @@ use super::home::{Fact, Home, Place};
 use super::opening;
 use super::socket::Opened;
 use super::task::{self, Made};
+use super::udp;
 use crate::listener::{canonical, look_up};
 use broadcast::{Addresses, Channel, LinkId};
 use socket2::{SockRef, TcpKeepalive};
@@ -28,8 +29,11 @@ pub(super) async fn run(
     to: Addresses,
 ) {
     if channel.carries_datagrams() {
-        let reason = Channel::NO_DATAGRAMS.to_owned();
-        return home.tell(&place.worker, Fact::Down { link: id, reason });
+        let fact = match udp::address(&to).await {
+            Ok(to) => Fact::UdpDialled { link: id, to },
+            Err(reason) => Fact::Down { link: id, reason },
+        };
+        return home.tell(&place.worker, fact);
     }
     let made = match timeout(home.settings.connect_timeout, open(&home, channel, &to)).await {
         Ok(result) => result,

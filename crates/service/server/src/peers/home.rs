@@ -3,6 +3,7 @@
 use super::link::Link;
 use super::login::PeerLogins;
 use super::opening::PeerTls;
+use super::udp::Udp;
 use crate::inbox::Inbox;
 use crate::listener::Quiet;
 use crate::service::Worker;
@@ -28,6 +29,8 @@ pub(crate) struct PeerSettings {
     pub(crate) tls: Option<Arc<PeerTls>>,
     /// How members log in to each other; `None` if they do not.
     pub(crate) logins: Option<Arc<PeerLogins>>,
+    /// The port for datagrams, but for its address; `None` if the engine sends none.
+    pub(crate) udp: Option<datagrams::Options>,
 }
 
 /// An event of the links, or the answer to a read of the disk. The inbox keeps them in order.
@@ -43,6 +46,12 @@ pub(crate) enum Fact {
     Down { link: LinkId, reason: String },
     /// Bytes have arrived.
     Received { link: LinkId, bytes: Bytes },
+    /// The port for datagrams is open.
+    UdpOpened { udp: Box<Udp>, listening: u64 },
+    /// A link for datagrams has its address.
+    UdpDialled { link: LinkId, to: SocketAddr },
+    /// Datagrams wait at the port.
+    UdpReadable,
     /// A port could not be opened.
     ListenFailed { channel: Channel, listening: u64, reason: String },
     /// The result of a read of the disk that the member has asked for.

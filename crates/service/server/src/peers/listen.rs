@@ -8,6 +8,7 @@ use super::home::{Fact, Home, Place};
 use super::opening;
 use super::socket::Opened;
 use super::task::{self, Made, Seat};
+use super::udp;
 use crate::listener::{Quiet, bind_to, canonical};
 use crate::sync::lock;
 use broadcast::{Addresses, Channel, LinkId};
@@ -38,18 +39,18 @@ impl Listening {
         if let Some(before) = before {
             let _ = before.await; // it was aborted
         }
-        let opened = if self.channel.carries_datagrams() {
-            Err(Channel::NO_DATAGRAMS.to_owned())
-        } else {
-            bind_all(&self.addresses).await
-        };
-        match opened {
-            Ok(listeners) => self.accept_all(&listeners).await,
-            Err(reason) => {
-                let Listening { home, place, channel, number: listening, .. } = self;
-                home.tell(&place.worker, Fact::ListenFailed { channel, listening, reason });
-            }
+        if let Err(reason) = self.listen().await {
+            let Listening { home, place, channel, number: listening, .. } = self;
+            home.tell(&place.worker, Fact::ListenFailed { channel, listening, reason });
         }
+    }
+
+    async fn listen(&self) -> Result<(), String> {
+        if self.channel.carries_datagrams() {
+            return udp::listen(self).await;
+        }
+        self.accept_all(&bind_all(&self.addresses).await?).await;
+        Ok(())
     }
 
     async fn accept_all(&self, listeners: &[TcpListener]) {

@@ -9,7 +9,8 @@
 //!
 //! Guarantee: the other side gets a prefix of what was sent, in order. The member hears that a link
 //! is up before anything else of it, and that it is down last. It hears nothing more of a link that
-//! it has closed, nor of new links on a port that it has given up.
+//! it has closed, nor of new links on a port that it has given up. Links for datagrams ([`udp`])
+//! promise less.
 
 mod dial;
 mod home;
@@ -24,6 +25,7 @@ mod source;
 mod task;
 #[cfg(test)]
 mod tests;
+mod udp;
 
 pub(crate) use home::{Fact, Home, PeerSettings, Place};
 pub(crate) use login::PeerLogins;
@@ -38,10 +40,11 @@ use bytes::Bytes;
 use link::Link;
 use listen::Listening;
 use node::Input;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use tokio::task::{AbortHandle, JoinHandle};
+use udp::Udp;
 use wire::quorum::Membership;
 
 /// The links and ports, as the member's driver sees them.
@@ -51,6 +54,9 @@ pub(crate) struct Peers {
     open: BTreeMap<LinkId, Open>,
     dialling: BTreeMap<LinkId, AbortHandle>,
     ports: BTreeMap<Channel, Port>,
+    udp: Option<Box<Udp>>,
+    /// Datagrams that were read, until the member gets them.
+    datagrams: VecDeque<Bytes>,
     /// How often ports were opened so far, which numbers each opening: events of an earlier one are
     /// ignored.
     listenings: u64,
@@ -88,6 +94,8 @@ impl Peers {
             open: BTreeMap::new(),
             dialling: BTreeMap::new(),
             ports: BTreeMap::new(),
+            udp: None,
+            datagrams: VecDeque::new(),
             listenings: 0,
             unsent: Vec::new(),
             last_gone: None,
@@ -136,7 +144,12 @@ impl Peers {
 
     /// Collects a frame; [`Peers::flush`] writes it.
     pub(crate) fn send(&mut self, link: LinkId, frame: Bytes) {
-        let Some(open) = self.open.get_mut(&link) else { return };
+        let Some(open) = self.open.get_mut(&link) else {
+            if let Some(udp) = &mut self.udp {
+                udp.send(link, frame);
+            }
+            return;
+        };
         if frame.is_empty() {
             return;
         }
@@ -153,6 +166,9 @@ impl Peers {
             if let Some(Open { link, frames, .. }) = self.open.get_mut(&link) {
                 link.send(frames);
             }
+        }
+        if let Some(udp) = &mut self.udp {
+            udp.flush();
         }
     }
 
@@ -181,6 +197,8 @@ impl Peers {
             link.send(&mut frames);
             self.remember(&link, learner);
             link.close();
+        } else if let Some(udp) = &mut self.udp {
+            udp.close(link);
         }
     }
 
@@ -193,6 +211,7 @@ impl Peers {
             }
             before => before,
         };
+        self.close_udp(channel);
         let before = before.map(|port| {
             port.task.abort();
             port.task
@@ -213,10 +232,29 @@ impl Peers {
             port.current = None;
             port.task.abort();
         }
+        self.close_udp(channel);
+    }
+
+    fn close_udp(&mut self, channel: Channel) {
+        if let Some(mut udp) = self.udp.take_if(|udp| udp.channel == channel) {
+            udp.flush();
+            self.datagrams.clear();
+        }
+    }
+
+    /// The next datagram that [`Peers::admit`] has read.
+    pub(crate) fn next_datagram(&mut self, wall: WallTime) -> Option<Input> {
+        let link = self.udp.as_ref()?.inlet;
+        Some(Input::Received { link, bytes: self.datagrams.pop_front()?, wall })
+    }
+
+    /// What the port for datagrams has counted.
+    pub(crate) fn udp_figures(&self) -> datagrams::Figures {
+        self.udp.as_ref().map(|udp| udp.figures()).unwrap_or_default()
     }
 
     /// Turns an event of the links into an input for the member; `None` if the member no longer
-    /// wants to hear of it.
+    /// wants to hear of it. After that [`Peers::next_datagram`] may have more inputs.
     pub(crate) fn admit(&mut self, fact: Fact, wall: WallTime) -> Option<Input> {
         match fact {
             Fact::Up { link, listening } => self.up(link, listening),
@@ -236,6 +274,26 @@ impl Peers {
                 }
                 self.unlisten(channel);
                 Some(Input::ListenFailed { channel, reason })
+            }
+            Fact::UdpOpened { udp, listening } => {
+                let (link, channel) = (udp.inlet, udp.channel);
+                self.udp = Some(self.is_current(channel, listening).then_some(udp)?);
+                Some(Input::LinkUp { link, channel })
+            }
+            Fact::UdpDialled { link, to } => {
+                self.dialling.remove(&link)?;
+                let Some(udp) = &mut self.udp else {
+                    return Some(Input::LinkDown {
+                        link,
+                        reason: Channel::NO_DATAGRAMS.to_owned(),
+                    });
+                };
+                udp.add(link, to);
+                Some(Input::LinkUp { link, channel: udp.channel })
+            }
+            Fact::UdpReadable => {
+                self.udp.as_mut()?.read(|datagram| self.datagrams.push_back(datagram));
+                self.next_datagram(wall)
             }
             Fact::Answer(input) => Some(input),
         }

@@ -1,6 +1,8 @@
 //! Runs whole ensembles in one process. The tests check what each member reports, which clients it
 //! serves, and what happens to strangers on the ports for members.
 
+mod ring;
+
 use super::client::{Client, word};
 use super::options;
 use crate::Server;
@@ -142,7 +144,6 @@ fn metric(told: &str, name: &str) -> u64 {
 const ZAB: &[(&str, &str)] = &[];
 const RAFT: &[(&str, &str)] = &[("engine", "raft")];
 const PAXOS: &[(&str, &str)] = &[("engine", "paxos")];
-const TOTEM: &[(&str, &str)] = &[("engine", "totem")];
 
 #[test]
 fn every_member_tells_its_place() {
@@ -157,23 +158,6 @@ fn over_raft_every_member_tells_its_place() {
 #[test]
 fn over_paxos_every_member_tells_its_place() {
     tells_its_place(PAXOS);
-}
-
-/// Every member has clients' writes of its own, and counts what happens to the token.
-#[test]
-fn over_totem_every_member_tells_of_its_ring() {
-    let ensemble = Ensemble::start(TOTEM);
-    let (leader, [one, _]) = ensemble.await_all();
-    let mut client = Client::open(ensemble.members[one].address);
-    assert_eq!(client.create("/a", b"one"), 0);
-    let told = ensemble.await_answer(leader, b"mntr", "zk_commit_count\t2\n");
-    assert!(told.contains("zk_peer_state\tleading - broadcast\n"), "{told}");
-    assert!(metric(&told, "zk_cnt_quorum_ack_latency") > 0, "{told}");
-    let told = ensemble.await_answer(one, b"mntr", "zk_learner_commit_received_count\t2\n");
-    assert!(told.contains("zk_peer_state\tfollowing - broadcast\n"), "{told}");
-    assert!(metric(&told, "zk_cnt_commit_propagation_latency") > 0, "{told}");
-    assert!(metric(&told, "zk_ring_rotations") > 0, "{told}");
-    assert!(metric(&told, "zk_ring_changes") > 0, "{told}");
 }
 
 fn tells_its_place(engine: &'static [(&'static str, &'static str)]) {

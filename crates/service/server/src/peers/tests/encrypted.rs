@@ -21,7 +21,7 @@ pub(super) fn settings(authority: &Authority, connects: bool, accepts_plain: boo
     let server = tls::Server::open(options).unwrap();
     let detection_timeout = Duration::from_millis(100);
     let tls = Some(Arc::new(PeerTls { client, server, accepts_plain, detection_timeout }));
-    PeerSettings { connect_timeout: PATIENCE, tcp_keepalive: true, tls, logins: None }
+    PeerSettings { connect_timeout: PATIENCE, tcp_keepalive: true, tls, logins: None, udp: None }
 }
 
 #[test]

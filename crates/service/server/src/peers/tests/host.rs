@@ -39,6 +39,7 @@ impl Host {
 
     pub(super) fn start_with(connect_timeout: Duration) -> Host {
         Host::start_as(PeerSettings {
+            udp: None,
             connect_timeout,
             tcp_keepalive: true,
             tls: None,

@@ -23,6 +23,7 @@ const ALWAYS: Option<Channel> = Some(CHANNEL);
 /// A side that has this password itself; without one it does not log in.
 fn host(password: Option<&str>, required: bool, names_first: Option<Channel>) -> Host {
     Host::start_as(PeerSettings {
+        udp: None,
         connect_timeout: PATIENCE,
         tcp_keepalive: true,
         tls: None,
@@ -127,6 +128,7 @@ fn a_change_to_logins_keeps_the_members_linked() {
 #[test]
 fn a_login_that_stands_still_is_given_up() {
     let mut listener = Host::start_as(PeerSettings {
+        udp: None,
         connect_timeout: Duration::from_millis(100),
         tcp_keepalive: true,
         tls: None,

@@ -43,7 +43,7 @@ fn the_first_of_several_addresses_that_answers_counts() {
 }
 
 #[test]
-fn a_port_for_datagrams_is_refused_with_the_reason() {
+fn a_server_without_udp_refuses_a_port_for_datagrams_with_the_reason() {
     let mut host = Host::start();
     let datagrams = Channel::datagrams(1);
     assert!(datagrams.carries_datagrams() && !CHANNEL.carries_datagrams());

@@ -1,0 +1,226 @@
+//! How the ring's datagrams travel: by UDP where both members have it, and else by their connection.
+//!
+//! Members always have connections, for greetings, states and the sessions that live. On them each
+//! member offers UDP, and repeats the offer as long as its port is open. Two members use UDP while they
+//! make the same offer, so operators can change the transport one server at a time.
+//!
+//! Invariant: a datagram by UDP counts only while offers of its sender arrive. Otherwise a member with
+//! other settings or another history could get into the ring, and the sessions of a member whose
+//! connections stand still would expire while it serves them.
+//!
+//! By UDP a datagram begins with the id of its sender: 8 bytes, the least significant first.
+
+use super::config::Transport;
+use super::message::Letter;
+use super::{Replica, Timer};
+use crate::contract;
+use base::{Lsn, Machine, NodeId, Time};
+use broadcast::{Addresses, Channel, LinkId, Output};
+use bytes::Bytes;
+use peers::Message;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The port for UDP. It has the same address as that for connections.
+pub const DATAGRAMS: Channel = Channel::datagrams(0);
+
+/// The links of the port for UDP.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Udp {
+    /// Brings what anybody sends; `None` while the port is not open.
+    inlet: Option<LinkId>,
+    outlets: BTreeMap<To, Outlet>,
+    /// When each member last made the same offer as this one.
+    offers: BTreeMap<NodeId, Time>,
+    /// How many outlets were dialled.
+    dialled: u64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum To {
+    Group,
+    Member(NodeId),
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Outlet {
+    link: LinkId,
+    is_up: bool,
+}
+
+impl Udp {
+    pub(super) fn is_inlet(&self, link: LinkId) -> bool {
+        self.inlet == Some(link)
+    }
+
+    /// If this is an outlet, the next offer has it dialled again.
+    pub(super) fn down(&mut self, link: LinkId) {
+        self.outlets.retain(|_, outlet| outlet.link != link);
+    }
+
+    /// The member has gone, or makes another offer.
+    pub(super) fn forget(&mut self, node: NodeId, out: &mut Vec<Output>) {
+        self.offers.remove(&node);
+        self.hang_up(node, out);
+    }
+
+    /// The member may have moved behind its name: its next offer has the name looked up again.
+    pub(super) fn hang_up(&mut self, node: NodeId, out: &mut Vec<Output>) {
+        if let Some(Outlet { link, .. }) = self.outlets.remove(&To::Member(node)) {
+            out.push(Output::Close { link });
+        }
+    }
+
+    /// Closes the port, and with it all its links.
+    pub(super) fn end(&mut self, out: &mut Vec<Output>) {
+        if std::mem::take(self).inlet.is_some() {
+            out.push(Output::Unlisten { channel: DATAGRAMS });
+        }
+    }
+
+    fn dial(&mut self, to: To, addresses: &Addresses, out: &mut Vec<Output>) {
+        self.outlets.entry(to).or_insert_with(|| {
+            self.dialled += 1;
+            let link = LinkId(OUTLETS_FROM + self.dialled);
+            out.push(Output::Dial { link, channel: DATAGRAMS, addresses: addresses.clone() });
+            Outlet { link, is_up: false }
+        });
+    }
+
+    fn outlet(&self, to: To) -> Option<LinkId> {
+        self.outlets.get(&to).filter(|outlet| outlet.is_up).map(|outlet| outlet.link)
+    }
+}
+
+impl Replica {
+    /// Opens the ports. Those that are open stay as they are.
+    pub(super) fn listen(&self, out: &mut Vec<Output>) {
+        let listen = |channel| Output::Listen { channel, addresses: self.config.listen.clone() };
+        out.push(listen(peers::PEERS));
+        if self.config.transport != Transport::Connections {
+            out.push(listen(DATAGRAMS));
+        }
+    }
+
+    /// The port for UDP is open, or an outlet has its address.
+    pub(super) fn udp_up(&mut self, link: LinkId, now: Time, out: &mut Vec<Output>) {
+        if link.is_accepted() {
+            self.udp.inlet = Some(link);
+            self.repeat_offer(now, out);
+        } else if let Some(outlet) = self.udp.outlets.values_mut().find(|o| o.link == link) {
+            outlet.is_up = true;
+        }
+    }
+
+    /// What this member offers, in the form of a setting.
+    pub(super) fn offer(&self) -> Option<String> {
+        self.udp.inlet?;
+        match &self.config.transport {
+            Transport::Connections => None,
+            Transport::Unicast => Some("udp=".to_owned()),
+            Transport::Group(address) => Some(format!("udp={address}")),
+        }
+    }
+
+    pub(super) fn repeat_offer(&mut self, now: Time, out: &mut Vec<Output>) {
+        self.timers.set(Timer::Offer, now + self.config.timing.merge);
+        for node in self.connected() {
+            if let Some(link) = self.links.either(node) {
+                self.tell_settings(link, out);
+            }
+        }
+    }
+
+    /// A member has told its settings, which agree with those here. Its offer may be among them.
+    pub(super) fn take_offer(
+        &mut self,
+        from: NodeId,
+        settings: &[String],
+        now: Time,
+        out: &mut Vec<Output>,
+    ) {
+        if !self.offer().is_some_and(|own| settings.contains(&own)) {
+            return self.udp.forget(from, out);
+        }
+        if self.udp.offers.insert(from, now).is_none()
+            && let Some(link) = self.links.either(from)
+        {
+            // The last offer may have come before its port was open, and it would drop what follows.
+            self.tell_settings(link, out);
+        }
+        if let Transport::Group(address) = &self.config.transport {
+            self.udp.dial(To::Group, &[address.clone()].into(), out);
+        }
+        if let Some(addresses) = self.links.addresses_of(from, &self.around) {
+            self.udp.dial(To::Member(from), addresses, out);
+        }
+    }
+
+    /// A datagram has come by UDP.
+    pub(super) fn udp_received(&mut self, bytes: &Bytes, now: Time) {
+        let Some((from, datagram)) = bytes.split_first_chunk() else { return };
+        let from = NodeId(u64::from_le_bytes(*from));
+        let lasts = self.config.timing.merge * OFFERS_MISSED_MAX;
+        if self.udp.offers.get(&from).is_some_and(|at| now.since(*at) <= lasts) {
+            let input = contract::Input::Received { from, datagram: bytes.slice_ref(datagram) };
+            self.ring.handle(now, input, &mut self.told);
+        }
+    }
+
+    /// Sends a datagram to the other members of the ring.
+    pub(super) fn cast(&mut self, datagram: &Bytes, out: &mut Vec<Output>) {
+        let mut members = self.ring.audience().to_vec();
+        if let Some(link) = self.udp.outlet(To::Group).filter(|_| datagram.len() <= UDP_MAX) {
+            members.retain(|node| !self.udp.offers.contains_key(node));
+            out.push(Output::Send { link, frame: self.signed(datagram), after: Lsn::ZERO });
+        }
+        self.send_each(members, datagram, out);
+    }
+
+    /// Sends a datagram to all whom this member can reach. It takes the way of tokens, and never that to
+    /// the group: members that agree on a ring must be able to pass its token.
+    pub(super) fn announce(&mut self, datagram: &Bytes, out: &mut Vec<Output>) {
+        self.send_each(self.connected(), datagram, out);
+    }
+
+    /// Each form of the frame is made once for all.
+    pub(super) fn send_each(
+        &mut self,
+        nodes: impl IntoIterator<Item = NodeId>,
+        datagram: &Bytes,
+        out: &mut Vec<Output>,
+    ) {
+        let (mut signed, mut frames) = (None, [None, None]);
+        let me = self.config.me;
+        for node in nodes.into_iter().filter(|node| *node != me) {
+            let outlet = self.udp.outlet(To::Member(node)).filter(|_| datagram.len() <= UDP_MAX);
+            if let Some(link) = outlet {
+                let frame = signed.get_or_insert_with(|| self.signed(datagram)).clone();
+                out.push(Output::Send { link, frame, after: Lsn::ZERO });
+            } else if let Some(link) = self.links.either(node) {
+                let is_back = link.is_accepted();
+                let frame = frames[usize::from(is_back)].get_or_insert_with(|| {
+                    let mut frame = Vec::with_capacity(datagram.len() + 16);
+                    Letter::Datagram { datagram: datagram.clone(), is_back }.put(&mut frame);
+                    Bytes::from(frame)
+                });
+                self.links.send_frame(link, frame.clone(), Lsn::ZERO, out);
+            }
+        }
+    }
+
+    fn signed(&self, datagram: &[u8]) -> Bytes {
+        [&self.config.me.0.to_le_bytes(), datagram].concat().into()
+    }
+
+    fn connected(&self) -> BTreeSet<NodeId> {
+        self.links.ready().map(|(_, node)| node).collect()
+    }
+}
+
+/// Outlets are numbered from here on, far from the numbers of connections.
+const OUTLETS_FROM: u64 = 1 << 62;
+/// An offer lasts until so many more should have come.
+const OFFERS_MISSED_MAX: u32 = 4;
+/// Longer datagrams take the connection, such as packets of a member without UDP that are sent again.
+/// With the id, the seal and the headers of IPv6 this fills an Ethernet frame.
+const UDP_MAX: usize = 1388;

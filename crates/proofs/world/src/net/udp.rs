@@ -1,0 +1,110 @@
+//! Datagrams between members: they are lost, come twice and overtake each other, and a block drops
+//! them. A datagram may also reach a later process than the one that it was meant for.
+
+use super::{Event, Net, News, What};
+use base::Rng;
+use broadcast::{Addresses, Channel, LinkId};
+use bytes::Bytes;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// The address at which all members hear.
+pub const GROUP: &str = "group:1";
+
+/// How many datagrams in a thousand meet each fault.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct DatagramFaults {
+    /// They do not arrive.
+    pub lost: u64,
+    /// They arrive twice.
+    pub doubled: u64,
+    /// They take up to a hundred times as long as others.
+    pub late: u64,
+}
+
+/// The ports for datagrams, and what is on its way to them.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Udp {
+    /// The open port of each member: its link and its addresses.
+    inlets: BTreeMap<usize, (LinkId, Addresses)>,
+    /// Where the links lead that members have dialled.
+    outlets: BTreeMap<(usize, LinkId), Addresses>,
+    /// What members will learn, by the number of its event.
+    flying: BTreeMap<u64, (usize, Flying)>,
+    next: u64,
+}
+
+#[derive(Clone, Debug)]
+enum Flying {
+    Up(LinkId, Channel),
+    Datagram(Bytes),
+}
+
+impl Udp {
+    pub(super) fn target(&self, number: u64) -> Option<usize> {
+        self.flying.get(&number).map(|(member, _)| *member)
+    }
+
+    pub(super) fn arrive(&mut self, number: u64) -> Option<News> {
+        let (member, flying) = self.flying.remove(&number)?;
+        let (inlet, _) = self.inlets.get(&member)?;
+        match flying {
+            Flying::Up(link, channel) => {
+                let accepted = link == *inlet;
+                let what = What::Up { channel, accepted, peer: member };
+                let is_open = accepted || self.outlets.contains_key(&(member, link));
+                is_open.then_some(News { member, link, what })
+            }
+            Flying::Datagram(bytes) => {
+                Some(News { member, link: *inlet, what: What::Received(bytes) })
+            }
+        }
+    }
+
+    pub(super) fn close(&mut self, member: usize, link: LinkId) {
+        self.outlets.remove(&(member, link));
+    }
+
+    pub(super) fn unlisten(&mut self, member: usize) {
+        self.inlets.remove(&member);
+        self.outlets.retain(|(owner, _), _| *owner != member);
+    }
+}
+
+impl Net {
+    pub(super) fn listen_udp(&mut self, member: usize, channel: Channel, addresses: &Addresses) {
+        let link = self.next_accepted(member);
+        self.udp.inlets.insert(member, (link, addresses.clone()));
+        self.fly(Duration::ZERO, member, Flying::Up(link, channel));
+    }
+
+    pub(super) fn dial_udp(&mut self, from: (usize, LinkId), channel: Channel, to: Addresses) {
+        self.udp.outlets.insert(from, to);
+        self.fly(self.manners.latency, from.0, Flying::Up(from.1, channel));
+    }
+
+    pub(super) fn send_udp(&mut self, (from, link): (usize, LinkId), bytes: &Bytes, rng: &mut Rng) {
+        let Some(address) = self.udp.outlets.get(&(from, link)).map(|to| &to[0]) else { return };
+        let hearing = self.udp.inlets.iter().filter(|(to, (_, addresses))| {
+            **to != from && (address == GROUP || addresses.contains(address))
+        });
+        let DatagramFaults { lost, doubled, late } = self.datagram_faults;
+        for to in hearing.map(|(to, _)| *to).collect::<Vec<usize>>() {
+            if self.blocks(from, to) || rng.below(1000) < lost {
+                continue;
+            }
+            for _ in 0..=u8::from(rng.below(1000) < doubled) {
+                let times = if rng.below(1000) < late { rng.between(2, 100) } else { 1 };
+                let delay = self.latency(from, to, rng) * times as u32;
+                self.datagrams += 1;
+                self.fly(delay, to, Flying::Datagram(bytes.clone()));
+            }
+        }
+    }
+
+    fn fly(&mut self, delay: Duration, member: usize, flying: Flying) {
+        self.udp.next += 1;
+        self.udp.flying.insert(self.udp.next, (member, flying));
+        self.due.push((delay, Event::Udp { number: self.udp.next }));
+    }
+}

@@ -1,0 +1,53 @@
+//! Reads how the members of a ring send their datagrams.
+
+use super::engine::warn;
+use crate::model::Udp;
+use crate::settings::Settings;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use wire::quorum::Membership;
+
+/// The keys of an engine with datagrams.
+pub(super) const KEYS: &[&str] = &[TRANSPORT, GROUP, INTERFACE, KEY_FILE];
+
+/// `None` if datagrams take the members' connections.
+pub(super) fn udp(settings: &mut Settings, committed: &Membership) -> Option<Udp> {
+    if !settings.text(TRANSPORT).is_some_and(|name| name.eq_ignore_ascii_case("udp")) {
+        for key in [GROUP, INTERFACE, KEY_FILE] {
+            warn(settings, key, &format!("{TRANSPORT} is tcp"));
+        }
+        return None;
+    }
+    let key_file = settings.text(KEY_FILE).map(PathBuf::from);
+    let guard = ["sslQuorum", "quorum.auth.enableSasl"].into_iter().find(|key| settings.bool(key));
+    if let (Some(guard), None) = (guard, &key_file) {
+        let wrong = format!("{guard} does not protect datagrams");
+        settings.reject_key(TRANSPORT, &wrong, &format!("tcp, or udp with {KEY_FILE}"));
+    }
+    let group = group(settings, committed);
+    if !group.is_some_and(|group| group.ip().is_multicast()) {
+        warn(settings, INTERFACE, &format!("{GROUP} is no multicast address"));
+    }
+    Some(Udp { group, interface: settings.text(INTERFACE), key_file })
+}
+
+fn group(settings: &mut Settings, committed: &Membership) -> Option<SocketAddr> {
+    let mut addresses = committed.servers().flat_map(|server| server.addresses());
+    let wrong = match settings.text(GROUP)?.parse::<SocketAddr>() {
+        Err(_) => "no address with a port",
+        Ok(group) if group.port() == 0 || group.ip().is_unspecified() => "no address with a port",
+        Ok(group) if group.is_ipv6() && !group.ip().is_multicast() => "IPv6 has no broadcast",
+        Ok(group) if addresses.any(|address| address.quorum_port == group.port()) => {
+            "a server has this port"
+        }
+        Ok(group) => return Some(group),
+    };
+    let allowed = "a multicast or broadcast address with a port of its own, as 239.192.0.1:2889";
+    settings.reject_key(GROUP, wrong, allowed);
+    None
+}
+
+const TRANSPORT: &str = "quorate.totem.transport";
+const GROUP: &str = "quorate.totem.group";
+const INTERFACE: &str = "quorate.totem.interface";
+const KEY_FILE: &str = "quorate.totem.keyFile";

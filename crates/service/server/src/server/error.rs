@@ -1,0 +1,138 @@
+//! Why a server does not start, and the exit code for each reason.
+
+use crate::engine::EngineError;
+use ::migration::MigrateError;
+use node::RecoverError;
+use std::io;
+use std::path::PathBuf;
+use storage::{LockError, RestoreError};
+
+/// Why a server did not start.
+#[derive(Debug, thiserror::Error)]
+pub enum StartError {
+    /// The data directory is missing or cannot be used, or another server has it.
+    #[error(transparent)]
+    DataDir(#[from] LockError),
+    /// The port for clients cannot be opened.
+    #[error("cannot listen on {address}: {source}{}", advice(source))]
+    Listen {
+        /// The host and the port, as configured.
+        address: String,
+        /// The system's error.
+        source: io::Error,
+    },
+    /// What is in the data directory was refused.
+    #[error("{0}")]
+    Recover(#[from] RecoverError),
+    /// The ensemble has removed this server. If it started with its old list of servers, it and
+    /// others that were removed as well might take themselves for the ensemble.
+    #[error(
+        "{}: this server is {me}, and by the configuration {version} the servers are {servers}: it \
+         has been removed. Remove that file to start it as one that joins: the command line must \
+         list the servers as they are now, and this one",
+        path.display()
+    )]
+    Removed {
+        /// This server's number.
+        me: i64,
+        /// The version of the configuration in force, in hex.
+        version: String,
+        /// The numbers of the servers in that configuration.
+        servers: String,
+        /// The file that holds that configuration.
+        path: PathBuf,
+    },
+    /// The data is that of another engine, or the engine cannot run with these members.
+    #[error("{0}")]
+    Engine(#[from] EngineError),
+    /// An authentication scheme that is enforced does not exist.
+    #[error("enforce.auth.schemes: no such scheme: {}", .0.0.as_deref().unwrap_or("(none)"))]
+    Auth(auth::UnknownScheme),
+    /// The certificates cannot be used.
+    #[error("TLS: {0}")]
+    Tls(#[from] tls::Error),
+    /// The keys for datagrams cannot be used.
+    #[error("quorate.totem.keyFile: {}: {source}", path.display())]
+    Keys {
+        /// Their file.
+        path: PathBuf,
+        /// What is wrong with it.
+        source: sealing::NoKeys,
+    },
+    /// The keys or the rules for Kerberos cannot be used.
+    #[error("Kerberos: {0}")]
+    Kerberos(String),
+    /// The system gives no threads or no randomness.
+    #[error("the system refuses what a server needs: {0}")]
+    System(io::Error),
+}
+
+fn advice(error: &io::Error) -> &'static str {
+    if error.kind() == io::ErrorKind::AddrInUse {
+        "; is another server running? choose another clientPort"
+    } else {
+        ""
+    }
+}
+
+impl StartError {
+    /// The exit code of the process, with ZooKeeper's numbers.
+    #[must_use]
+    pub fn exit_code(&self) -> u8 {
+        match self {
+            StartError::Auth(_)
+            | StartError::Tls(_)
+            | StartError::Keys { .. }
+            | StartError::Kerberos(_)
+            | StartError::Removed { .. } => 2,
+            StartError::Engine(
+                EngineError::Members(_) | EngineError::Alone(_) | EngineError::WriteQuorum(_),
+            )
+            | StartError::Recover(RecoverError::Members(_)) => 2,
+            StartError::Engine(
+                EngineError::OtherData { .. } | EngineError::Data(MigrateError::TwoData { .. }),
+            )
+            | StartError::DataDir(_) => 3,
+            StartError::Engine(EngineError::Data(MigrateError::Storage(error))) => {
+                storage_exit_code(error)
+            }
+            StartError::Engine(EngineError::Data(_)) => 1,
+            StartError::Recover(RecoverError::Restore(RestoreError::Storage(error)))
+            | StartError::Recover(RecoverError::Storage(error)) => storage_exit_code(error),
+            StartError::Recover(
+                RecoverError::Slots { .. }
+                | RecoverError::SnapshotLost { .. }
+                | RecoverError::Engine(_),
+            )
+            | StartError::Recover(RecoverError::Restore(
+                RestoreError::Target(_) | RestoreError::Snapshot { .. },
+            ))
+            | StartError::Listen { .. }
+            | StartError::System(_) => 1,
+        }
+    }
+}
+
+fn storage_exit_code(error: &storage::Error) -> u8 {
+    use storage::Error;
+    match error {
+        Error::MissingDir(_)
+        | Error::LostLogs(_)
+        | Error::SnapshotsAmongLogs(_)
+        | Error::LogsAmongSnapshots(_) => 3,
+        Error::Io { source, .. } if source.kind() == io::ErrorKind::PermissionDenied => 3,
+        Error::Io { .. }
+        | Error::NoFiles { .. }
+        | Error::Poisoned
+        | Error::Corrupt { .. }
+        | Error::RecordTooLong { .. }
+        | Error::Gap { .. }
+        | Error::NoSnapshot(_)
+        | Error::NoValidSnapshot { .. }
+        | Error::NotInLog { .. }
+        | Error::TooLate { .. }
+        | Error::Superseded { .. }
+        | Error::BadFile { .. }
+        | Error::Journal(_) => 1,
+    }
+}

@@ -1,0 +1,65 @@
+//! Turns the configuration into the options of the port for datagrams.
+
+use crate::server::StartError;
+use base::WallTime;
+use config::Ensemble;
+use datagrams::{Options, Reach};
+use sealing::Keyring;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::path::Path;
+use std::time::Duration;
+use storage::Disk;
+
+/// The options without the address, which the engine names, and without the [`incarnation`].
+///
+/// # Errors
+/// If the keys cannot be read.
+pub(super) fn options(ensemble: &Ensemble) -> Result<Option<Options>, StartError> {
+    let Some(udp) = &ensemble.engine.udp else { return Ok(None) };
+    let mut options = Options::new(ensemble.me, 0, (Ipv4Addr::UNSPECIFIED, 0).into());
+    options.group.clone_from(&ensemble.engine.cluster);
+    options.probe_every = PROBE_EVERY;
+    options.reach = match udp.group {
+        None => Reach::Each,
+        Some(SocketAddr::V4(group)) if !group.ip().is_multicast() => Reach::Broadcast(group),
+        Some(group) => Reach::Multicast { group, interface: udp.interface.clone(), hops: 1 },
+    };
+    if let Some(path) = &udp.key_file {
+        let failed = |source| StartError::Keys { path: path.clone(), source };
+        options.keys = Keyring::read_file(path).map_err(failed)?;
+    }
+    Ok(Some(options))
+}
+
+/// Takes a number that is larger than at any start before: others drop the datagrams of a smaller one
+/// as replays. The file keeps it growing if the clock is set back, the clock if the disk is lost.
+///
+/// # Errors
+/// If the file in this directory cannot be read or written.
+pub(crate) fn incarnation<D: Disk>(
+    disk: &D,
+    dir: &Path,
+    wall: WallTime,
+) -> Result<u64, storage::Error> {
+    let path = dir.join("incarnation");
+    let number = storage::read_number(disk, &path)?.unwrap_or(0).saturating_add(1).max(wall.0);
+    storage::write_number(disk, &path, number)?;
+    Ok(number.cast_unsigned())
+}
+
+/// Connections tell of a crash here. The port's probes only open sockets that had no route before.
+const PROBE_EVERY: Duration = Duration::from_secs(1);
+
+#[cfg(test)]
+mod tests {
+    use super::incarnation;
+    use base::WallTime;
+    use storage::StdDisk;
+
+    #[test]
+    fn the_incarnation_grows_when_the_clock_is_set_back() {
+        let dir = tempfile::tempdir().unwrap();
+        let start = |ms| incarnation(&StdDisk, dir.path(), WallTime(ms)).unwrap();
+        assert_eq!([500, 100, 100, 900].map(start), [500, 501, 502, 900]);
+    }
+}
