@@ -223,6 +223,7 @@ impl World {
                 if is_known
                     && session != 0
                     && !self.ended.contains(&session)
+                    && !self.asked_while_local.contains(&session)
                     && self.knows(member, session)
                 {
                     let what = format!("session {session:#x} was refused, but has never ended");

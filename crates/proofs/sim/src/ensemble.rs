@@ -172,7 +172,8 @@ impl Ensemble {
         self.strikes.sort_by_key(|strike| strike.at);
     }
 
-    /// Draws the kinds of sessions and reads. Only ensembles over ZAB vary in them.
+    /// Draws the kinds of sessions and reads. Ensembles over ZAB and Totem vary in them: the service
+    /// has code of its own for each of the two kinds of order.
     fn draw_more(&mut self, rng: &mut Rng) {
         let unit = self.limits.sync_time().as_nanos() as u64;
         self.local_sessions = match rng.below(7) {
@@ -186,7 +187,7 @@ impl Ensemble {
         self.linearizable = *rng.pick(&[0, 40, 100]);
         // An observer that becomes a voter would have to start again with a disk. This follows from
         // other draws, so that the runs of all other seeds stay as they were.
-        self.observers_forget = !self.reconfig && self.piece == 200;
+        self.observers_forget = self.engine == Engine::Zab && !self.reconfig && self.piece == 200;
     }
 
     /// All nodes that may ever be members: those at the beginning, voters first, then those that
@@ -285,6 +286,9 @@ impl Options {
             ensemble.engine = choose(draw_limits_of_elected(ensemble.limits.tick, rng));
             let has_udp = engine.capabilities().has_datagrams && rng.one_in(2);
             ensemble.udp = has_udp.then(|| Udp::draw(rng));
+            if engine.capabilities().order == Order::Requests {
+                ensemble.draw_more(rng);
+            }
         }
         options
     }

@@ -157,6 +157,9 @@ pub(crate) struct World {
     pub(crate) shown: Shown,
     /// Sessions that some member has ended, so that any member may refuse them.
     pub(crate) ended: BTreeSet<i64>,
+    /// Local sessions that another member was asked for before their upgrade was in the order. It is
+    /// right to refuse them, also if the upgrade comes before the client has the answer.
+    pub(crate) asked_while_local: BTreeSet<i64>,
     /// When any member last heard from the client of each session.
     pub(crate) heard: BTreeMap<i64, Time>,
     /// When the operator last asked for a change of the members.
@@ -211,6 +214,7 @@ impl World {
             trees: Vec::new(),
             shown: Shown::new(options.ensemble.is_none()),
             ended: BTreeSet::new(),
+            asked_while_local: BTreeSet::new(),
             heard: BTreeMap::new(),
             changed_at: Time::ZERO,
             changes_ended: 0,

@@ -365,6 +365,12 @@ impl World {
         if let Work::Open { .. } = commit.work {
             self.heard.insert(commit.session, self.now);
         }
+        // The ledger reads every failed request of a member itself so, and only renewals name a session.
+        if matches!(commit.work, Work::ReapFailed { .. })
+            && self.ledger.opened(commit.session).is_none()
+        {
+            self.asked_while_local.insert(commit.session);
+        }
         let closes = match commit.work {
             Work::Expire => {
                 self.check_expiry(member, commit.session)?;

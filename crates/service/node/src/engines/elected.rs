@@ -53,6 +53,11 @@ pub(super) trait Led: Machine<Input = Input, Output = Output> + fmt::Debug + Sen
     /// The leader, if the member knows one; itself if it leads.
     fn leader(&self) -> Option<NodeId>;
 
+    /// See [`MemberEngine::is_looking`].
+    fn is_looking(&self) -> bool {
+        self.leader().is_none()
+    }
+
     /// The last zxid that it knows to be decided.
     fn committed_at(&self) -> Zxid;
 
@@ -276,7 +281,7 @@ impl<E: Led> MemberEngine for Elected<E> {
     }
 
     fn is_looking(&self) -> bool {
-        self.engine.leader().is_none()
+        self.engine.is_looking()
     }
 
     fn committed(&self) -> Option<Zxid> {
