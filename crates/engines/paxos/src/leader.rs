@@ -408,6 +408,8 @@ impl Leader {
             Some(progress) => progress.accepted(),
             None => 0,
         });
+        core.log.retention.needed_behind =
+            self.peers.values().filter_map(Progress::needs_behind).min();
         core.choose(accepted.min(self.proposed), out);
     }
 

@@ -38,7 +38,7 @@ use crate::value::{Payload, Value};
 use base::{Lsn, Zxid};
 use broadcast::{Base, Context, Item, Output, Record, Slot, SlotKind};
 use bytes::Bytes;
-use peers::{Configuration, Marks, Persisted};
+use peers::{Configuration, Marks, Persisted, Retention};
 use records::Records;
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -83,8 +83,7 @@ pub(crate) struct Log {
     /// Later positions at which the log on the disk may begin once a stored state has reached them.
     marks: Marks<Mark>,
     disk_base: u64,
-    recent_entries: usize,
-    recent_bytes: usize,
+    pub(crate) retention: Retention,
     names: fn(&[u8]) -> Option<Configuration>,
 }
 
@@ -118,8 +117,7 @@ impl Log {
             records: Records::behind(base.index),
             marks: Marks::default(),
             disk_base: mark.slot,
-            recent_entries,
-            recent_bytes,
+            retention: Retention::new(recent_entries, recent_bytes),
             names,
         };
         for slot in slots {
@@ -289,6 +287,7 @@ impl Log {
             self.chosen_bytes += bytes;
         }
         self.trim(journal);
+        self.retention.needed_behind = None;
     }
 
     /// The last slot that is delivered as well.
@@ -315,16 +314,14 @@ impl Log {
             if last > delivered || *lsn > journal.durable {
                 return;
             }
-            let rest = delivered - last;
-            let is_large = rest > 0 && self.chosen_bytes > self.recent_bytes;
-            if rest < self.recent_entries as u64 && !is_large {
+            if !self.retention.lets_go(last, delivered - last, self.chosen_bytes) {
                 return;
             }
             self.base = Mark { slot: last, place: *end };
             self.chosen_bytes -= bytes;
             self.votes.pop();
             let last = self.marks.last().map_or(self.disk_base, |mark| mark.slot);
-            if self.base.slot >= last + MARK_EVERY.min(self.recent_entries as u64 + 1) {
+            if self.base.slot >= last + MARK_EVERY.min(self.retention.entries as u64 + 1) {
                 self.marks.push(self.base);
             }
         }

@@ -82,7 +82,7 @@ pub struct Limits {
     /// member restarts.
     pub recent_entries: usize,
     /// How many bytes those entries may take. Default: 64 MiB. The limit that is reached first
-    /// counts.
+    /// counts. More stay while a member catches up: see [`Retention`](crate::Retention).
     pub recent_bytes: usize,
 }
 

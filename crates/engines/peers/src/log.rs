@@ -27,6 +27,7 @@ use crate::in_force::{InForce, in_force};
 use crate::limits::Limits;
 use crate::marks::Marks;
 use crate::persisted::Persisted;
+use crate::retention::Retention;
 use base::Zxid;
 use broadcast::{Base, Output, Record, Slot};
 use std::collections::VecDeque;
@@ -63,8 +64,8 @@ pub struct Log {
     /// Later positions at which the log on the disk may begin once a stored state has reached them.
     /// They are kept since the entries themselves are no longer in memory then.
     marks: Marks<Mark>,
-    recent_entries: usize,
-    recent_bytes: usize,
+    /// Which delivered entries stay in memory.
+    pub retention: Retention,
     names: fn(&[u8]) -> Option<Configuration>,
 }
 
@@ -146,8 +147,7 @@ impl Log {
             configurations: [(index, Arc::new(configuration))].into(),
             disk_base: index,
             marks: Marks::default(),
-            recent_entries,
-            recent_bytes,
+            retention: Retention::new(recent_entries, recent_bytes),
             names,
         };
         for slot in slots {
@@ -376,19 +376,20 @@ impl Log {
 
     /// Drops delivered entries from memory beyond the limits of [`crate::Limits`].
     fn trim(&mut self, journal: &Persisted) {
-        let mut kept = (self.delivered - self.base.index) as usize;
-        while kept > self.recent_entries || (kept > 1 && self.delivered_bytes > self.recent_bytes) {
-            let Some(entry) = self.entries.pop_front_if(|entry| entry.lsn <= journal.durable)
-            else {
-                return;
-            };
-            kept -= 1;
+        while let Some(rest) = self.delivered.checked_sub(self.base.index + 1)
+            && self.retention.lets_go(self.base.index + 1, rest, self.delivered_bytes)
+            && let Some(entry) = self.entries.pop_front_if(|entry| entry.lsn <= journal.durable)
+        {
             self.delivered_bytes -= entry.payload.len();
             self.base = Mark { index: self.base.index + 1, term: entry.term, at: entry.at };
             let last = self.marks.last().map_or(self.disk_base, |mark| mark.index);
-            if self.base.index >= last + MARK_EVERY.min(self.recent_entries as u64 + 1) {
+            if self.base.index >= last + MARK_EVERY.min(self.retention.entries as u64 + 1) {
                 self.marks.push(self.base);
             }
+        }
+        self.retention.needed_behind = None;
+        if self.entries.capacity() > 4 * self.entries.len().max(SPARE_ENTRIES) {
+            self.entries.shrink_to(SPARE_ENTRIES);
         }
     }
 
@@ -461,6 +462,8 @@ fn base_of(mark: Mark, configuration: &Configuration) -> Base {
     Base { index, period, at, configuration: bytes.into() }
 }
 
+/// Room for so many entries stays when a member has caught up; the rest is given back.
+const SPARE_ENTRIES: usize = 1 << 15;
 /// A mark is kept for every so many entries: so much more than needed may stay on the disk.
 const MARK_EVERY: u64 = 1024;
 

@@ -194,6 +194,8 @@ impl Raft {
         let reached = core.log.configuration().1.reached(has);
         if reached > core.log.committed() && core.log.term(reached) == Some(core.term) {
             core.log.commit(reached);
+            core.log.retention.needed_behind =
+                leader.peers.values().filter_map(Progress::needs_behind).min();
             core.log.deliver(&core.journal, out);
         }
     }

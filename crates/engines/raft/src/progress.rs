@@ -123,6 +123,11 @@ impl Progress {
         has_joined
     }
 
+    /// Behind which entry the log must stay in memory, while the follower catches up from a state.
+    pub(crate) fn needs_behind(&self) -> Option<u64> {
+        self.takes_state.then(|| self.next - 1)
+    }
+
     /// Whether the next `Append` is to hold entries. A probe that is repeated only asks.
     pub(crate) fn holds_entries(&self) -> bool {
         self.probes == 0

@@ -39,6 +39,7 @@ pub(crate) mod transcript;
 mod transport;
 
 pub use config::{Config, Durable, EPOCH, HISTORY, RING, Transport};
+pub use frames::reread;
 pub use status::{Role, Status};
 pub use transport::DATAGRAMS;
 
@@ -234,8 +235,10 @@ impl Replica {
         let epoch = epoch.number;
         let mut messages = Vec::new();
         let mut out = Vec::new();
+        let count = proposals.len();
         for Proposal { context, item, .. } in proposals {
             if out.is_empty() {
+                out.reserve((count * item.len()).min(BATCH) + item.len());
                 frames::begin_proposed(&mut out, epoch);
             }
             peers::frames::put_bytes(&mut out, &item);

@@ -47,6 +47,7 @@ mod net;
 mod played;
 mod protocol;
 mod room;
+pub mod scenarios;
 pub mod scripts;
 mod transcript;
 

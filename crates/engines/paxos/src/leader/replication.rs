@@ -74,6 +74,15 @@ impl Progress {
         if self.votes { self.matched } else { 0 }
     }
 
+    /// Behind which slot the log must stay in memory, while the member catches up.
+    pub(super) fn needs_behind(&self) -> Option<u64> {
+        match self.state {
+            Replication::Waiting => None,
+            Replication::State(slot) => Some(slot),
+            Replication::Streaming => self.joins_at.map(|_| self.matched),
+        }
+    }
+
     /// The connection is gone, and with it all that was on its way.
     fn disconnected(&mut self) {
         let (round, heard) = (self.round, self.heard);

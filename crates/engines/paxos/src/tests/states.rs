@@ -230,3 +230,10 @@ fn scenarios_29_67_the_log_on_the_disk_is_cut_behind_a_checkpoint_or_stays() {
         assert_eq!(room.state(1).len(), 101);
     }
 }
+
+#[test]
+fn one_state_is_enough_beside_writes() {
+    let mut room = Room::empty(&[1, 2, 3], &[]);
+    (room.setup.limits.recent_entries, room.setup.limits.append_size_max) = (1, 100);
+    ::room::scenarios::one_state_is_enough_beside_writes(room);
+}

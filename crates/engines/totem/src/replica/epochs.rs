@@ -171,8 +171,14 @@ impl Replica {
     }
 
     /// Everything up to this entry is decided.
-    fn decide(&mut self, now: Time, upto: u64, out: &mut Vec<Output>) {
+    pub(super) fn decide(&mut self, now: Time, upto: u64, out: &mut Vec<Output>) {
         self.log.commit(upto);
+        if let Phase::Primary(epoch) | Phase::Filling(Filling { epoch, .. }) = &self.phase
+            && epoch.members.len() < self.here.1.len()
+        {
+            // A member of the ring catches up, and may ask any other for the rest.
+            self.log.retention.needed_behind = Some(0);
+        }
         self.log.deliver(&self.journal, out);
         let (index, configuration) = self.log.configuration();
         if index <= upto && index > self.members.0 {
@@ -261,17 +267,23 @@ impl Replica {
     fn fill(&mut self, now: Time, epoch: u64, behind: u64) {
         let mut first = behind + 1;
         while first <= self.log.last_index() {
-            let (mut size, size_max) = (0, self.config.limits.append_size_max);
-            let entries = self.log.entries_from(first).take_while(|entry| {
-                let is_first = size == 0;
-                size += entry.size();
-                is_first || size <= size_max
-            });
-            let entries: Vec<Entry> = entries.cloned().collect();
+            let entries = self.piece(first, self.log.last_index());
             let next = first + entries.len() as u64;
             self.tell_all(now, &Said::Fill { epoch, first, entries });
             first = next;
         }
+    }
+
+    /// As many of these entries as fit into one message, and at least one.
+    pub(super) fn piece(&self, first: u64, last: u64) -> Vec<Entry> {
+        let (mut size, size_max) = (0, self.config.limits.append_size_max);
+        let entries = self.log.entries_from(first).zip(first..=last).map(|(entry, _)| entry);
+        let entries = entries.take_while(|entry| {
+            let is_first = size == 0;
+            size += entry.size();
+            is_first || size <= size_max
+        });
+        entries.cloned().collect()
     }
 
     fn filled(

@@ -30,12 +30,8 @@ impl Said {
             }
             Said::Fill { epoch, first, entries } => {
                 out.put_u8(FILL);
-                put_words(&mut out, &[*epoch, *first]);
-                let mut slot = Vec::new();
-                for (index, entry) in (*first..).zip(entries) {
-                    entry.slot(index).encode(&mut slot);
-                    put_bytes(&mut out, &slot);
-                }
+                put_words(&mut out, &[*epoch]);
+                put_entries(&mut out, *first, entries);
             }
             Said::Ready { epoch } => {
                 out.put_u8(READY);
@@ -64,13 +60,8 @@ impl Said {
             }
             REPORT => Said::Report(report(&mut body)?),
             FILL => {
-                let [epoch, first] = words(&mut body)?;
-                let mut entries = Vec::new();
-                while !body.is_empty() {
-                    let index = first.saturating_add(entries.len() as u64);
-                    let slot = Slot::decode(index, bytes(&mut body)?).ok_or(SHORT)?;
-                    entries.push(Entry::of(&slot)?);
-                }
+                let [epoch] = words(&mut body)?;
+                let (first, entries) = entries(&mut body)?;
                 Said::Fill { epoch, first, entries }
             }
             READY => {
@@ -91,6 +82,46 @@ impl Said {
 pub(crate) fn begin_proposed(out: &mut Vec<u8>, epoch: u64) {
     out.put_u8(PROPOSED);
     put_words(out, &[epoch]);
+}
+
+/// For fuzzing: reads the bytes as a message of the ring, and as the body of a frame.
+///
+/// # Panics
+/// If a message is another one when it is written and read again.
+#[doc(hidden)]
+pub fn reread(data: &[u8]) {
+    use peers::Message;
+    if let Ok(said) = Said::decode(&Bytes::copy_from_slice(data)) {
+        assert_eq!(Said::decode(&said.encode()), Ok(said));
+    }
+    let (mut sealed, mut again) = (Vec::new(), Vec::new());
+    frame(&mut sealed, |out| out.put_slice(data));
+    if let Ok(letter) = Letter::decode(&sealed.into()) {
+        letter.put(&mut again);
+        assert_eq!(Letter::decode(&again.into()), Ok(letter));
+    }
+}
+
+fn put_entries(out: &mut Vec<u8>, first: u64, entries: &[Entry]) {
+    put_words(out, &[first]);
+    let mut slot = Vec::new();
+    for (entry, index) in entries.iter().zip(first..) {
+        entry.slot(index).encode(&mut slot);
+        put_bytes(out, &slot);
+    }
+}
+
+fn entries(body: &mut &[u8]) -> Read<(u64, Vec<Entry>)> {
+    let [first] = words(body)?;
+    if i64::try_from(first).is_err() {
+        return Err("no log is so long");
+    }
+    let mut entries = Vec::new();
+    while !body.is_empty() {
+        let slot = Slot::decode(first + entries.len() as u64, bytes(body)?).ok_or(SHORT)?;
+        entries.push(Entry::of(&slot)?);
+    }
+    Ok((first, entries))
 }
 
 fn report(body: &mut &[u8]) -> Read<Report> {
@@ -115,7 +146,7 @@ fn configuration(body: &mut &[u8]) -> Read<Configuration> {
 }
 
 impl peers::Message for Letter {
-    const VERSION: u16 = 1;
+    const VERSION: u16 = 2;
 
     fn put(&self, out: &mut Vec<u8>) {
         frame(out, |out| match self {
@@ -137,7 +168,14 @@ impl peers::Message for Letter {
                 out.put_u8(if *is_back { DATAGRAM_BACK } else { DATAGRAM });
                 out.put_slice(datagram);
             }
-            Letter::Fetch => out.put_u8(FETCH),
+            Letter::Fetch { behind } => {
+                out.put_u8(FETCH);
+                behind.iter().for_each(|(index, epoch)| put_words(out, &[*index, *epoch]));
+            }
+            Letter::Entries { first, entries, is_all } => {
+                out.put_slice(&[ENTRIES, u8::from(*is_all)]);
+                put_entries(out, *first, entries);
+            }
             Letter::State(State { history, index, epoch, at, configuration }) => {
                 out.put_u8(STATE);
                 put_words(out, &[*history, *index, *epoch, at.0.cast_unsigned()]);
@@ -188,7 +226,13 @@ impl peers::Message for Letter {
                 let datagram = frame.slice_ref(std::mem::take(body));
                 Letter::Datagram { datagram, is_back: kind == DATAGRAM_BACK }
             }
-            FETCH => Letter::Fetch,
+            FETCH if body.is_empty() => Letter::Fetch { behind: None },
+            FETCH => Letter::Fetch { behind: Some(words::<2>(body)?.into()) },
+            ENTRIES => {
+                let is_all = flags(body, 1)? == 1;
+                let (first, entries) = entries(body)?;
+                Letter::Entries { first, entries, is_all }
+            }
             STATE => {
                 let [history, index, epoch, at] = words(body)?;
                 let (at, configuration) = (Zxid(at.cast_signed()), configuration(body)?);
@@ -208,11 +252,11 @@ impl peers::Message for Letter {
 
     fn is_asked(&self) -> bool {
         match self {
-            Letter::Hello { .. } | Letter::Fetch | Letter::Touch { .. } => true,
+            Letter::Hello { .. } | Letter::Fetch { .. } | Letter::Touch { .. } => true,
             Letter::Alike { is_back, .. }
             | Letter::Datagram { is_back, .. }
             | Letter::Members { is_back, .. } => !is_back,
-            Letter::Welcome { .. } | Letter::State(_) => false,
+            Letter::Welcome { .. } | Letter::State(_) | Letter::Entries { .. } => false,
         }
     }
 
@@ -236,7 +280,8 @@ impl peers::Message for Letter {
             }
             Letter::Alike { .. }
             | Letter::Datagram { .. }
-            | Letter::Fetch
+            | Letter::Fetch { .. }
+            | Letter::Entries { .. }
             | Letter::State(_)
             | Letter::Members { .. }
             | Letter::Touch { .. } => return None,
@@ -266,3 +311,7 @@ const DECIDED: u8 = 8;
 const DECIDED_BACK: u8 = 9;
 const ALIKE: u8 = 10;
 const ALIKE_BACK: u8 = 11;
+const ENTRIES: u8 = 12;
+
+#[cfg(test)]
+mod tests;

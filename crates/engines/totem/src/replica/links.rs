@@ -62,7 +62,10 @@ impl Replica {
                 self.ring.handle(now, input, &mut self.told);
             }
             Letter::Members { members, .. } => self.members_told(from, members, now, out),
-            Letter::Fetch => self.send_state(link, out),
+            Letter::Fetch { behind } => self.send_missing(link, behind, out),
+            Letter::Entries { first, entries, is_all } => {
+                self.catch_up((first, entries, is_all), now, out);
+            }
             Letter::State(state) => self.fetch_state(link, state, now, out)?,
             Letter::Touch { letter } => {
                 out.push(Output::HeartbeatHeard { from: link, node: from, letter });

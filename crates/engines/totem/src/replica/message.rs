@@ -99,8 +99,17 @@ pub(crate) enum Letter {
         datagram: Bytes,
         is_back: bool,
     },
-    /// The member lacks so much that it needs the other's state.
-    Fetch,
+    /// The member lacks too much to take part in an epoch. If all of its log is decided, it names the last
+    /// entry and its epoch. It gets the entries behind that, if the other has them, and else the state.
+    Fetch {
+        behind: Option<(u64, u64)>,
+    },
+    /// Decided entries, and whether no more are decided.
+    Entries {
+        first: u64,
+        entries: Vec<Entry>,
+        is_all: bool,
+    },
     /// The state follows, and then nothing that belongs to it.
     State(State),
     /// Who may be in a ring. Each side sends it when the connection is ready, and when it changes: all

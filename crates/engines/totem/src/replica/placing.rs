@@ -11,7 +11,7 @@ pub(super) struct Placing {
     seen: u64,
     /// What the ring was told last.
     told: u64,
-    /// Records on their way to the disk, with the packets that have brought them.
+    /// The last record of each packet that is on its way to the disk.
     writing: VecDeque<(Lsn, u64)>,
     /// Entries that not all members have yet, with their packets.
     entries: VecDeque<(u64, u64)>,
@@ -25,7 +25,10 @@ impl Placing {
 
     /// The packet seen last has led to this record.
     pub(super) fn wrote(&mut self, lsn: Lsn) {
-        self.writing.push_back((lsn, self.seen));
+        match self.writing.back_mut() {
+            Some((last, packet)) if *packet == self.seen => *last = lsn,
+            Some(_) | None => self.writing.push_back((lsn, self.seen)),
+        }
     }
 
     /// It has brought the log up to this entry.

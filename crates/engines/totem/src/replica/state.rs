@@ -3,7 +3,9 @@
 //! 1. The member writes to its journal where the log will begin; that counts only once the state is
 //!    durable, so a crash leaves either the old log or the whole new state.
 //! 2. The host receives the state on the connection, installs it, and says when it is durable.
-//! 3. The member has all members of the ring report again. Now it lacks little, and takes part.
+//! 3. The member fetches the entries that were decided meanwhile, piece by piece. The others keep them in
+//!    memory, and go on writing.
+//! 4. The member has all members of the ring report again. Now it lacks little, and takes part.
 
 use super::epochs::Phase;
 use super::message::{Letter, Said, State};
@@ -12,7 +14,7 @@ use base::{Lsn, NodeId, Time};
 use broadcast::{LinkId, Output, View};
 use bytes::Bytes;
 use peers::Configuration;
-use peers::log::Log;
+use peers::log::{Entry, Log};
 use std::sync::Arc;
 
 /// A state that is being received, and where the log will go on behind it.
@@ -36,7 +38,7 @@ impl Replica {
         self.fetch_due(now, out);
     }
 
-    /// Asks for a state, if this member needs one and none is coming.
+    /// Asks for what this member lacks, if it is behind and no state is coming.
     pub(super) fn fetch_due(&mut self, now: Time, out: &mut Vec<Output>) {
         let limits = self.config.limits;
         if let Some(Fetching { link, heard, is_complete, .. }) = self.fetching {
@@ -45,7 +47,9 @@ impl Replica {
             }
         } else if let Phase::Behind(owner) = self.phase {
             if let Some(link) = self.links.to(owner) {
-                self.links.send(link, &Letter::Fetch, Lsn::ZERO, out);
+                let last = self.log.last_index();
+                let behind = (last == self.log.committed()).then(|| (last, self.log.last_term()));
+                self.links.send(link, &Letter::Fetch { behind }, Lsn::ZERO, out);
             }
         } else {
             return;
@@ -53,9 +57,44 @@ impl Replica {
         self.timers.set(Timer::Fetch, now + limits.heartbeat * 5);
     }
 
+    /// Answers [`Letter::Fetch`].
+    pub(super) fn send_missing(
+        &mut self,
+        link: LinkId,
+        behind: Option<(u64, u64)>,
+        out: &mut Vec<Output>,
+    ) {
+        let Some((last, _)) = behind.filter(|(last, epoch)| self.log.term(*last) == Some(*epoch))
+        else {
+            return self.send_state(link, out);
+        };
+        let (first, decided) = (last + 1, self.log.committed());
+        let entries = self.piece(first, decided);
+        let is_all = last + entries.len() as u64 >= decided;
+        self.links.send(link, &Letter::Entries { first, entries, is_all }, Lsn::ZERO, out);
+    }
+
+    /// Takes [`Letter::Entries`], unless they answer an earlier question. Once this member has reported
+    /// its log, that must stay as it is.
+    pub(super) fn catch_up(
+        &mut self,
+        (first, entries, is_all): (u64, Vec<Entry>, bool),
+        now: Time,
+        out: &mut Vec<Output>,
+    ) {
+        let last = self.log.last_index();
+        let fits = first == last + 1 && last == self.log.committed();
+        if !fits || self.fetching.is_some() || !matches!(self.phase, Phase::Behind(_)) {
+            return;
+        }
+        entries.into_iter().for_each(|entry| self.log.append(entry, &mut self.journal, out));
+        self.decide(now, self.log.last_index(), out);
+        if is_all { self.tell_all(now, &Said::Again) } else { self.fetch_due(now, out) }
+    }
+
     /// Another member needs this one's state. It holds only what is decided, so this member need not take
     /// part in an epoch: perhaps none can begin before the other has it.
-    pub(super) fn send_state(&mut self, link: LinkId, out: &mut Vec<Output>) {
+    fn send_state(&mut self, link: LinkId, out: &mut Vec<Output>) {
         if self.log.committed() == 0 {
             return; // it asks again
         }
@@ -131,9 +170,7 @@ impl Replica {
         let Fetching { mark, configuration, .. } = fetching;
         self.log.restart(mark, configuration, &mut self.journal, out);
         self.allow(now, out);
-        if matches!(self.phase, Phase::Behind(_)) {
-            self.tell_all(now, &Said::Again);
-        }
+        self.fetch_due(now, out);
         self.received(link, rest, now, out);
     }
 

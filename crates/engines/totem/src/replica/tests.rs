@@ -4,6 +4,7 @@ mod crashes;
 mod partitions;
 mod room;
 mod steps;
+mod udp;
 
 use room::{Room, Setup, ms};
 

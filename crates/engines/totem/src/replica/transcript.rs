@@ -38,7 +38,10 @@ pub(crate) fn said(letter: &Letter) -> Option<String> {
         | Letter::Alike { .. }
         | Letter::Members { .. }
         | Letter::Touch { .. } => None,
-        Letter::Fetch => Some("Fetch".to_owned()),
+        Letter::Fetch { .. } => Some("Fetch".to_owned()),
+        Letter::Entries { first, entries, .. } => {
+            Some(format!("{} entries from {first}", entries.len()))
+        }
         Letter::State(state) => Some(format!("State of entry {} at {}", state.index, state.at)),
         Letter::Datagram { datagram, .. } => datagram_of_ring(&Message::decode(datagram).ok()?),
     }

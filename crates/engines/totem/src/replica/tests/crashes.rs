@@ -84,18 +84,10 @@ fn s51_pitfall_4_the_sender_or_the_receiver_of_a_state_may_crash_at_any_step() {
 }
 
 #[test]
-fn s52_the_others_write_while_a_member_stores_a_state() {
-    let mut room = far_behind();
-    while room.members[&3].engine.fetching.is_none() {
-        assert!(room.step());
-    }
-    room.hold_disk(3);
-    room.flow();
-    room.propose(2, &["d"]);
-    assert_eq!((room.state(1).len(), room.installed()), (4, 0));
-    room.release_disk(3);
-    decide(&mut room, 3, "e");
-    room.assert_all(&["a", "b", "c", "d", "e"]);
+fn s52_one_state_is_enough_beside_writes() {
+    let mut room = Room::empty(&[1, 2, 3], &[]);
+    (room.setup.limits.recent_entries, room.setup.limits.append_size_max) = (1, 100);
+    ::room::scenarios::one_state_is_enough_beside_writes(room);
 }
 
 /// With its disk a member has also lost the numbers of its rings.

@@ -1,0 +1,70 @@
+//! Properties of the replicas' messages as bytes.
+
+use super::{Letter, Members, Report, Said, State, reread};
+use base::{NodeId, Rng, Zxid};
+use bytes::Bytes;
+use peers::log::{Entry, Payload};
+use peers::{Configuration, Message};
+
+/// One message of each kind, with random fields. Each must come out as it went in.
+fn bodies(rng: &mut Rng) -> Vec<Vec<u8>> {
+    let [epoch, index, history] = [(); 3].map(|()| rng.next_u64() >> rng.between(1, 63));
+    let item: Bytes = (0..rng.below(20)).map(|_| rng.next_u64() as u8).collect();
+    let voters = (1..=rng.between(1, 4)).map(|id| (NodeId(id), [::room::address(id)].into()));
+    let known = Configuration::new(voters, []).unwrap();
+    let (at, flag, members) = (Zxid(index.cast_signed()), rng.one_in(2), || known.clone());
+    let payloads = [Payload::Item(item.clone()), Payload::Configuration(members().into())];
+    let entries = payloads.map(|payload| Entry::new(epoch, at, payload)).to_vec();
+    let (runs, configuration) = (vec![(epoch, index), (epoch + 1, index + 1)], members());
+    let said = [
+        Said::Proposed { epoch, items: vec![item.clone(); 2] },
+        Said::Report(Report {
+            round: 3,
+            epoch,
+            runs,
+            is_lost: flag,
+            fetches: !flag,
+            configuration,
+        }),
+        Said::Fill { epoch, first: index, entries: entries.clone() },
+        Said::Ready { epoch },
+        Said::Again,
+        Said::Members { epoch, configuration: members() },
+    ];
+    let told = Members { index, decided: members(), with_added: members() };
+    let letters = [
+        Letter::Hello { version: 1, cluster: epoch, history, from: NodeId(1), to: NodeId(index) },
+        Letter::Welcome { version: 1, cluster: epoch, history, from: NodeId(index) },
+        Letter::Alike { settings: vec![format!("ä={index}")], is_back: flag },
+        Letter::Datagram { datagram: item.clone(), is_back: flag },
+        Letter::Fetch { behind: flag.then_some((index, epoch)) },
+        Letter::State(State { history, index, epoch, at, configuration: members() }),
+        Letter::Entries { first: index, entries, is_all: flag },
+        Letter::Members { members: told, is_back: flag },
+        Letter::Touch { letter: item },
+    ];
+    let said = said.map(|said| {
+        assert_eq!(Said::decode(&said.encode()).as_ref(), Ok(&said));
+        said.encode().to_vec()
+    });
+    let letters = letters.map(|letter| {
+        let mut frame = Vec::new();
+        letter.put(&mut frame);
+        assert_eq!(Letter::decode(&frame.clone().into()), Ok(letter));
+        frame.split_off(peers::frames::HEADER)
+    });
+    said.into_iter().chain(letters).collect()
+}
+
+#[test]
+fn messages_come_out_as_they_went_in_and_damaged_ones_are_refused_or_read_alike_twice() {
+    let mut rng = Rng::new(1);
+    for _ in 0..1000 {
+        for mut body in bodies(&mut rng) {
+            let at = rng.below(body.len() as u64) as usize;
+            reread(&body[..at]);
+            body[at] ^= 1 << rng.below(8);
+            reread(&body);
+        }
+    }
+}

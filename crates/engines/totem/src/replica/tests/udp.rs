@@ -1,0 +1,35 @@
+//! Whose datagrams by UDP count. The test is the port of member 1; the simulator has whole rings by UDP.
+
+use super::room::ms;
+use super::steps::with_items;
+use crate::message::Message;
+use crate::replica::DATAGRAMS;
+use base::{Machine, NodeId};
+use broadcast::{Input, LinkId};
+
+const INLET: LinkId = LinkId::accepted(1000);
+
+/// Whether member 1 believes a datagram in which member 2 leaves, so long after an offer of member 2.
+fn is_heard(offer: &str, later_ms: u64) -> bool {
+    let mut room = with_items(3, &["a"]);
+    let engine = &mut room.members.get_mut(&1).unwrap().engine;
+    let (mut now, out) = (room.now, &mut Vec::new());
+    engine.config.use_udp(None);
+    engine.handle(now, Input::LinkUp { link: INLET, channel: DATAGRAMS }, out);
+    engine.take_offer(NodeId(2), &[offer.to_owned()], now, out);
+    now += ms(later_ms);
+    let leave = [&2_u64.to_le_bytes(), &Message::Leave(engine.ring.id()).encode()[..]].concat();
+    for length in 0..=leave.len() {
+        assert!(engine.ring.is_operational(), "a part of a datagram says nothing");
+        let bytes = leave[..length].to_vec().into();
+        engine.handle(now, Input::Received { link: INLET, bytes }, out);
+    }
+    !engine.ring.is_operational()
+}
+
+#[test]
+fn a_datagram_counts_only_soon_after_the_same_offer() {
+    assert!(is_heard("udp=", 800));
+    assert!(!is_heard("udp=", 801));
+    assert!(!is_heard("udp=239.192.0.1:2889", 0));
+}
