@@ -361,8 +361,8 @@ impl Tree {
         self.redigest(node, path, data, foreseen);
         self.use_quota(path, grown, 0);
         if self.is_exact
-            && let Some((parent, quota::STATS_NAME)) = wire::parent_and_name(path)
-            && let Some(subject) = quota::subject(parent)
+            && let Some(parent) = path.strip_suffix(quota::STATS_NAME)
+            && let Some(subject) = parent.strip_suffix('/').and_then(quota::subject)
         {
             self.recount_quota(subject);
         }

@@ -26,6 +26,8 @@ pub(super) struct WorkedOut {
     txn: Vec<u8>,
     /// The identities of the client.
     ids: Ids,
+    /// The same as its request has them.
+    written_ids: Vec<u8>,
     events: Vec<Event>,
     /// The last transaction whose digest was compared with another member's.
     compared: i64,
@@ -86,7 +88,7 @@ impl Keeper {
         let txn = std::mem::take(&mut self.worked_out.txn);
         let record = TxnRecord::decode(&txn).expect("it was written just now");
         let results = self.change(section, &record, origin.is_some());
-        self.worked_out.changes.applied(at);
+        self.worked_out.changes.clear();
         if let Some(kept) = &mut self.worked_out.kept {
             kept.push((at, Item::copy_from_slice(&txn)));
         }
@@ -209,11 +211,8 @@ impl WorkedOut {
 
     /// Takes the identities of the client. They are most often those of the last one.
     fn asked_by(&mut self, ids: AuthIds<'_>) {
-        let is_same = ids.len() == self.ids.len()
-            && ids.iter().zip(&*self.ids).all(|((scheme, id), known)| {
-                (&*scheme, &*id) == (known.scheme.as_str(), known.id.as_str())
-            });
-        if !is_same {
+        if ids.as_bytes() != self.written_ids {
+            ids.as_bytes().clone_into(&mut self.written_ids);
             self.ids = Ids::new(ids.to_vec());
         }
     }

@@ -247,10 +247,7 @@ impl Changes {
         self.first += count as u64;
         match self.entries.front() {
             None => {
-                self.digest = None;
-                self.paths_start += self.paths.len();
-                self.paths.clear();
-                self.paths.shrink_to(PATHS_KEPT_BYTES);
+                self.clear();
                 self.near = Neighbourhood::default();
             }
             Some(front) => {
@@ -261,6 +258,24 @@ impl Changes {
                 }
             }
         }
+    }
+
+    /// Drops all changes: the tree holds them now.
+    #[inline]
+    pub(crate) fn clear(&mut self) {
+        self.first += self.entries.len() as u64;
+        self.entries.clear();
+        if !self.latest.is_empty() {
+            // Clearing costs as much as the index has room, so it must not keep that of a large multi.
+            if self.latest.capacity() > INDEX_CLEARED_MAX {
+                self.latest = HashTable::new();
+            }
+            self.latest.clear();
+        }
+        self.digest = None;
+        self.paths_start += self.paths.len();
+        self.paths.clear();
+        self.paths.shrink_to(PATHS_KEPT_BYTES);
     }
 
     /// Changes from now on can be taken back.
@@ -338,3 +353,5 @@ fn canonical(path: &str) -> &str {
 
 /// How many bytes the paths of applied changes may take before they are removed.
 const PATHS_KEPT_BYTES: usize = 64 << 10;
+/// An index with room for more changes is dropped in place of being cleared.
+const INDEX_CLEARED_MAX: usize = 256;

@@ -204,6 +204,12 @@ impl<'a> AuthIds<'a> {
         Ok(Some(AuthIds { count, bytes: &start[..start.len() - r.rest().len()] }))
     }
 
+    /// The ids as they are written. Equal bytes are equal ids.
+    #[must_use]
+    pub fn as_bytes(&self) -> &'a [u8] {
+        self.bytes
+    }
+
     /// How many ids there are.
     #[must_use]
     pub fn len(&self) -> usize {
