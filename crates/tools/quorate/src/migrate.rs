@@ -9,7 +9,7 @@ use server::{EngineKind, MigrationError, Moved, Stopped};
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-/// Move a stopped server's data to another engine: zab (ZooKeeper's files), raft or paxos.
+/// Move a stopped server's data to another engine: zab (ZooKeeper's files), raft, paxos or totem.
 ///
 /// Tree, sessions and access lists stay. Stop all members of the ensemble first, and see with
 /// --check that all print the same line; move them all, set engine= in their zoo.cfg, and start

@@ -28,7 +28,7 @@ pub(crate) struct Arguments {
     /// Data directory, in place of dataDir
     #[arg(long, value_name = "DIR")]
     pub(crate) data_dir: Option<PathBuf>,
-    /// What orders an ensemble's transactions, in place of engine: zab, raft or paxos
+    /// What orders an ensemble's transactions, in place of engine: zab, raft, paxos or totem
     #[arg(long, value_name = "ENGINE")]
     pub(crate) engine: Option<String>,
     /// A server of the ensemble, as in zoo.cfg; may be repeated

@@ -551,5 +551,20 @@ fn datagrams_need_a_good_group_and_keys_where_connections_are_guarded() {
         tls,
         &format!("{tls}\nquorate.totem.keyFile=/keys"),
     ];
-    expect![[""]].assert_eq(&outcomes.map(load).concat());
+    expect![[r#"
+        accepted
+        refused
+        zoo.cfg line 10: quorate.totem.group=239.192.0.1: no address with a port (allowed: a multicast or broadcast address with a port of its own, as 239.192.0.1:2889)
+        refused
+        zoo.cfg line 10: quorate.totem.group=239.192.0.1:1: a server has this port (allowed: a multicast or broadcast address with a port of its own, as 239.192.0.1:2889)
+        refused
+        zoo.cfg line 10: quorate.totem.group=[::1]:2889: IPv6 has no broadcast (allowed: a multicast or broadcast address with a port of its own, as 239.192.0.1:2889)
+        accepted
+        zoo.cfg line 10: quorate.totem.interface: without effect: quorate.totem.group is no multicast address
+        accepted
+        zoo.cfg line 10: quorate.totem.keyFile: without effect: quorate.totem.transport is tcp
+        refused
+        zoo.cfg line 9: quorate.totem.transport=udp: sslQuorum does not protect datagrams (allowed: tcp, or udp with quorate.totem.keyFile)
+        accepted
+    "#]].assert_eq(&outcomes.map(load).concat());
 }
