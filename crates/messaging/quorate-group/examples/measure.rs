@@ -27,11 +27,13 @@ fn main() -> Result<()> {
     let (me, size): (u64, usize) = (me.parse()?, size.parse()?);
     let time = Duration::from_secs_f64(seconds.parse()?);
     let mut options = Options::new(NodeId(me), (1..).map(NodeId).zip(members.iter().copied()));
+    let mut guarantee = Guarantee::Agreed;
     for setting in settings {
         match setting.split_once('=').context("a setting is NAME=VALUE")? {
             ("datagram", value) => options.datagram = value.parse()?,
             ("window", value) => options.window = value.parse()?,
             ("unsent", value) => options.unsent = value.parse()?,
+            ("guarantee", "safe") => guarantee = Guarantee::Safe,
             (name, _) => bail!("no setting {name}"),
         }
     }
@@ -44,9 +46,9 @@ fn main() -> Result<()> {
         }
     }
     if size == 0 {
-        lone(&group, &mut events, me, members.len(), time)?
+        lone(&group, &mut events, me, members.len(), time, guarantee)?
     } else {
-        flood(&group, &mut events, size, time)
+        flood(&group, &mut events, size, time, guarantee)
     }
     // The others may need this one to the end.
     thread::sleep(WARM_UP);
@@ -55,11 +57,11 @@ fn main() -> Result<()> {
 }
 
 /// Prints how many messages came in a second.
-fn flood(group: &Group, events: &mut Events, size: usize, time: Duration) {
+fn flood(group: &Group, events: &mut Events, size: usize, time: Duration, guarantee: Guarantee) {
     let sender = group.clone();
     let message = vec![7; size];
     // It ends with the process.
-    thread::spawn(move || while sender.send(message.clone(), Guarantee::Agreed).is_ok() {});
+    thread::spawn(move || while sender.send(message.clone(), guarantee).is_ok() {});
     let begin = Instant::now() + WARM_UP;
     while events.next_until(begin).is_some() && Instant::now() < begin {}
     let (begin, mut count) = (Instant::now(), 0_u64);
@@ -71,11 +73,18 @@ fn flood(group: &Group, events: &mut Events, size: usize, time: Duration) {
 }
 
 /// Prints how old lone messages were, in microseconds: the median.
-fn lone(group: &Group, events: &mut Events, me: u64, members: usize, time: Duration) -> Result<()> {
+fn lone(
+    group: &Group,
+    events: &mut Events,
+    me: u64,
+    members: usize,
+    time: Duration,
+    guarantee: Guarantee,
+) -> Result<()> {
     let begin = Instant::now();
     let mut ages = Vec::new();
     if me == 1 {
-        group.send(now().to_le_bytes().to_vec(), Guarantee::Agreed)?;
+        group.send(now().to_le_bytes().to_vec(), guarantee)?;
     }
     while begin.elapsed() < time {
         let event = events.next_until(begin + time);
@@ -84,7 +93,7 @@ fn lone(group: &Group, events: &mut Events, me: u64, members: usize, time: Durat
         ages.push(now() - sent);
         if from.0 % members as u64 + 1 == me {
             thread::sleep(PAUSE);
-            group.send(now().to_le_bytes().to_vec(), Guarantee::Agreed)?;
+            group.send(now().to_le_bytes().to_vec(), guarantee)?;
         }
     }
     ages.sort_unstable();

@@ -149,6 +149,18 @@ impl Network {
         Ok(())
     }
 
+    /// Has the router drop so many of a hundred packets at random, from now on and for good.
+    ///
+    /// # Errors
+    /// If the system has no `nft`.
+    pub fn lose(&self, percent: u8) -> Result<()> {
+        let rules = format!(
+            "add table ip loss; add chain ip loss random_loss {{ type filter hook forward priority 0; }}; \
+             add rule ip loss random_loss numgen random mod 100 < {percent} drop"
+        );
+        ip(&["netns", "exec", &self.router, "nft", &rules])
+    }
+
     /// The namespace and the name of each end of a member's cable.
     fn ends(&self, n: usize) -> [(String, String); 2] {
         [(self.router.clone(), port(n)), (self.spaces[n].name.clone(), "eth0".to_owned())]

@@ -91,6 +91,8 @@ pub struct Plan {
     pub operations: usize,
     /// The reads that must be linearizable.
     pub reads: Reads,
+    /// How many of a hundred packets between members are lost, also between the faults.
+    pub loss_percent: u8,
 }
 
 /// A judged history, and the faults that happened meanwhile.
@@ -149,6 +151,9 @@ struct Campaign {
 /// what happened, and where the logs are.
 pub fn run(plan: &Plan) -> Result<Report> {
     let network = Network::new(plan.kinds.len())?;
+    if plan.loss_percent > 0 {
+        network.lose(plan.loss_percent)?;
+    }
     let mut config = config();
     config.lines.extend(plan.lines.iter().cloned());
     let ensemble = Ensemble::in_spaces(&plan.kinds, config, &network.spaces)?;

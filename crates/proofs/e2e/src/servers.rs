@@ -60,7 +60,7 @@ impl Kind {
             "quorate" => Kind::QUORATE,
             other => match EngineKind::named(other) {
                 Some(engine) => Kind::Ours(engine),
-                None => bail!("{other} is none of java38, java39, quorate, raft, paxos"),
+                None => bail!("{other} is none of java38, java39, quorate, raft, paxos, totem"),
             },
         })
     }

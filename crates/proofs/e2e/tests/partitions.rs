@@ -108,6 +108,12 @@ fn histories_of_a_divided_ensemble_are_linearizable_over_totem() {
     histories(Kind::TOTEM, Duration::from_secs(10), Reads::All, &[]);
 }
 
+#[test]
+fn histories_of_a_divided_ensemble_are_linearizable_over_totem_by_udp() {
+    let udp = ["quorate.totem.transport=udp".to_owned()];
+    histories(Kind::TOTEM, Duration::from_secs(10), Reads::All, &udp);
+}
+
 fn histories(kind: Kind, time: Duration, reads: Reads, lines: &[String]) {
     if network(1).is_none() {
         return;
@@ -120,6 +126,7 @@ fn histories(kind: Kind, time: Duration, reads: Reads, lines: &[String]) {
         seed: number_from("E2E_SEED", 1),
         time,
         operations: 5000,
+        loss_percent: 0,
         reads,
     };
     let report = run(&plan).expect("no promise is broken");

@@ -27,6 +27,9 @@ struct Arguments {
     /// `tickTime` in ms. `syncLimit` is 5, so members give up a silent leader after five ticks.
     #[arg(long, default_value_t = 2000)]
     tick: u32,
+    /// More lines for `zoo.cfg`, for example `quorate.totem.transport=udp`.
+    #[arg(long, value_delimiter = ',')]
+    lines: Vec<String>,
 }
 
 fn main() -> Result<()> {
@@ -35,7 +38,7 @@ fn main() -> Result<()> {
     let mut rows = Vec::new();
     for kind in arguments.kinds.iter().map(|k| Kind::parse(k)) {
         let kind = kind?;
-        let mut subject = Subject::start(&kind, config(arguments.tick), arguments.clients)?;
+        let mut subject = Subject::start(&kind, config(&arguments), arguments.clients)?;
         for loss in &losses {
             let (mut firsts, mut lasts) = (Vec::new(), Vec::new());
             for round in 0..arguments.rounds {
@@ -53,7 +56,7 @@ fn main() -> Result<()> {
     Ok(())
 }
 
-fn config(tick: u32) -> Config {
+fn config(Arguments { tick, lines: more, .. }: &Arguments) -> Config {
     let lines = [
         &format!("tickTime={tick}"),
         "initLimit=10",
@@ -61,7 +64,7 @@ fn config(tick: u32) -> Config {
         "maxSessionTimeout=120000",
         "maxClientCnxns=0",
     ];
-    Config { lines: lines.map(str::to_owned).into(), properties: Vec::new() }
+    Config { lines: [&lines.map(str::to_owned), &more[..]].concat(), properties: Vec::new() }
 }
 
 fn row(kind: &Kind, what: &str, mut times: Vec<Duration>) -> Result<String> {

@@ -35,6 +35,9 @@ struct Arguments {
     /// Number of groups of three registers. A multi writes to registers of one group.
     #[arg(long, default_value_t = 8)]
     groups: usize,
+    /// Percentage of the packets between members that are lost all the time. Needs nftables.
+    #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u8).range(..100))]
+    loss: u8,
     /// Seed of the first history.
     #[arg(long, default_value_t = 1)]
     seed: u64,
@@ -63,6 +66,7 @@ fn main() -> Result<()> {
                 linearizable_reads,
             },
             seed: arguments.seed + history,
+            loss_percent: arguments.loss,
             time: Duration::from_secs(arguments.seconds),
             operations: arguments.operations.div_ceil(usize::try_from(histories)?),
             reads: if linearizable_reads || arguments.strict { Reads::All } else { Reads::Marked },
