@@ -28,12 +28,17 @@ enum Company {
 }
 
 /// Runs the simulator with these arguments. The seeds are the same each time, so a change that fails
-/// here has to do with it. Seeds that are known to fail are not among them. It is built with the profile of the tests.
+/// here has to do with it. Seeds that are known to fail are not among them.
 macro_rules! sim {
     ($($word:literal),*) => {
-        &["cargo", "run", "--profile", "test", "--package", "sim", "--", $($word),*]
+        &["sh", "-c", OF_TESTS, "sim", $($word),*]
     };
 }
+
+/// Runs a program as the tests have built it. `cargo run` would build it and all below it once more,
+/// with the features of that package alone.
+const OF_TESTS: &str =
+    "cargo test -q --workspace --lib --bins --tests --no-run && exec \"target/debug/$0\" \"$@\"";
 
 const STEPS: &[Step] = &[
     Step { name: "fmt", command: &["cargo", "fmt", "--all", "--check"], company: Company::None },
@@ -107,6 +112,13 @@ const STEPS: &[Step] = &[
         command: sim!["members", "--engine", "paxos", "--seeds", "300"],
         company: Company::None,
     },
+    // Its service has code of its own, which no other engine runs. The release is three times as quick;
+    // the tests run some seeds with debug assertions.
+    Step {
+        name: "members-totem",
+        command: &["{quorate}", "sim", "members", "--engine", "totem", "--seeds", "1000"],
+        company: Company::None,
+    },
     Step {
         name: "recipes",
         command: sim!["recipes", "--seeds", "400", "--from", "200"],
@@ -141,19 +153,7 @@ const STEPS: &[Step] = &[
     },
     Step {
         name: "gossip",
-        command: &[
-            "cargo",
-            "run",
-            "--profile",
-            "test",
-            "--package",
-            "swarm",
-            "--",
-            "--seeds",
-            "300",
-            "--from",
-            "1000",
-        ],
+        command: &["sh", "-c", OF_TESTS, "swarm", "--seeds", "300", "--from", "1000"],
         company: Company::None,
     },
     Step { name: "readers", command: &["cargo", "xtask", "readers"], company: Company::Counters },
@@ -235,6 +235,17 @@ const STEPS: &[Step] = &[
             "interop/kazoo",
             "--ensemble",
             "{quorate} serve --engine paxos {cfg}",
+        ],
+        company: Company::Clients,
+    },
+    Step {
+        name: "kazoo-totem",
+        command: &[
+            "env",
+            "ZOOKEEPER_PORT_OFFSET=26000",
+            "interop/kazoo",
+            "--ensemble",
+            "{quorate} serve --engine totem {cfg}",
         ],
         company: Company::Clients,
     },
