@@ -73,7 +73,6 @@ impl<P: Protocol> Room<P> {
             Output::FetchSnapshot { link, at, rest } => {
                 assert!(rest.is_empty(), "the state comes by itself here");
                 assert!(member.fetching.replace((link, at)).is_none(), "one state at a time");
-                member.stream.retain(|output| !matches!(output, Output::Deliver { .. }));
             }
             Output::Fatal { reason } => member.fatal = Some(reason),
             Output::Trace(trace::Event::Ensemble(event)) => member.events.push(event),
@@ -118,6 +117,7 @@ impl<P: Protocol> Room<P> {
                 let Some((_, at)) = member.fetching.filter(|_| fetches) else {
                     return true; // it was given up
                 };
+                member.stream.retain(|output| !matches!(output, Output::Deliver { .. }));
                 let last = state.last().map_or(Zxid::ZERO, |(at, _)| *at);
                 assert!(last >= at, "a state named {at} ends at {last}");
                 self.disks.get_mut(&node).expect("it runs").store(state, link, at);

@@ -64,6 +64,10 @@ impl World {
         if host.committing && !overlap {
             return Ok(()); // a cycle follows the commit
         }
+        let defers = host.member.order() == node::Order::Requests && !host.news.is_empty();
+        if defers {
+            host.member.defer_applying();
+        }
         self.hear_news(member)?;
         let Some(host) = &mut self.sites[member].host else { return Ok(()) };
         let submissions = std::mem::take(&mut host.inbox);
@@ -84,6 +88,9 @@ impl World {
         let due = self.sites[member].host.as_ref().and_then(|host| host.member.deadline());
         if due.is_some_and(|due| due <= self.local(member)) {
             self.handle(member, Input::TimerExpired { wall })?;
+        }
+        if defers {
+            self.drive(member, |host, now, out| host.member.apply_deferred(now, wall, out))?;
         }
         self.go_on(member);
         Ok(())
@@ -161,10 +168,19 @@ impl World {
     /// Gives the member one input, performs its outputs, and then wakes the connections that have
     /// changed.
     pub(crate) fn handle(&mut self, member: usize, input: Input) -> Step {
+        self.drive(member, |host, now, out| host.member.handle(now, input, out))
+    }
+
+    /// Has the member take a step, checks it, and performs its outputs.
+    fn drive(
+        &mut self,
+        member: usize,
+        step: impl FnOnce(&mut Host, Time, &mut Vec<Output>),
+    ) -> Step {
         let mut out = Vec::new();
         let now = self.local(member);
         let Some(host) = &mut self.sites[member].host else { return Ok(()) };
-        host.member.handle(now, input, &mut out);
+        step(host, now, &mut out);
         let worked_out = host.member.take_transactions();
         self.sites[member].installs(&out);
         self.worked_out(member, &worked_out)?;

@@ -9,6 +9,8 @@
 mod gates;
 mod perform;
 mod show;
+#[cfg(test)]
+mod tests;
 mod transfer;
 
 use crate::checkpoint::{Checkpoint, CheckpointConfig, Snapshots};
@@ -71,6 +73,8 @@ pub struct Member<S> {
     order: Order,
     checkpoint: Checkpoint,
     gated: VecDeque<Gated>,
+    /// See [`Member::defer_applying`].
+    defers: bool,
     sends: Sends,
     durable: Lsn,
     snapshots: Snapshots,
@@ -143,6 +147,7 @@ impl<S: Shared> Member<S> {
             order,
             checkpoint: Checkpoint::new(config.checkpoint, rng),
             gated: VecDeque::new(),
+            defers: false,
             sends: Sends::default(),
             durable: Lsn::ZERO,
             snapshots: Snapshots::default(),
@@ -188,6 +193,21 @@ impl<S: Shared> Member<S> {
         self.engine.oracle_says(now, may_go_on, &mut self.engine_out);
         self.engine_told(now, wall, out);
         self.take_events(out);
+    }
+
+    /// Leaves what is decided unapplied until [`Member::apply_deferred`], so that the host can first send
+    /// and sync what follows from the next inputs. It pays where members pass a token: while one of them
+    /// applies with the token in hand, all others wait. A new view ends it, too.
+    pub fn defer_applying(&mut self) {
+        self.defers = true;
+    }
+
+    /// Applies what was deferred, and from now on everything at once.
+    pub fn apply_deferred(&mut self, now: Time, wall: WallTime, out: &mut Vec<Output>) {
+        if std::mem::take(&mut self.defers) && !self.gated.is_empty() {
+            self.engine_told(now, wall, out);
+            self.take_events(out);
+        }
     }
 
     /// An empty batch, to be filled and submitted.
@@ -278,7 +298,9 @@ impl<S: Shared> Member<S> {
             }
             self.send(now, out);
             self.perform_engine(now, out);
-            self.pass_gates(now);
+            if !self.defers {
+                self.pass_gates(now);
+            }
             self.members_changed();
             if self.engine.is_looking() {
                 self.keeper.looks_for_others(now);

@@ -160,9 +160,13 @@ impl Driver {
         let facts = std::mem::take(&mut self.facts);
         let waiting = inbox.take(self.member.spare(), facts);
         let Waiting { mut submissions, facts, snapshot, timer } = waiting;
-        if self.member.order() == Order::Requests && !submissions.is_empty() {
-            // If a token is among the facts, it takes the new requests along.
-            self.prepare(std::mem::take(&mut submissions), started);
+        if self.member.order() == Order::Requests {
+            // If a token is among the facts, it takes the new requests along, and it leaves before this
+            // member applies what it has brought.
+            self.member.defer_applying();
+            if !submissions.is_empty() {
+                self.prepare(std::mem::take(&mut submissions), started);
+            }
         }
         self.take_in(facts);
         if !submissions.is_empty() {
@@ -180,7 +184,7 @@ impl Driver {
             Pace::Overlapped => self.overlap(inbox),
             Pace::Whole => self.commit_all(),
         }
-        self.peers.flush();
+        self.apply_deferred();
         inbox.member_has(self.member.keeper().outstanding());
         self.count_decided();
         let ended = self.clock.now();
@@ -219,6 +223,10 @@ impl Driver {
             }
         }
         self.facts = facts;
+        if self.member.order() == Order::Requests {
+            // The whole ring waits for a round of this member, so it takes a state in small pieces.
+            self.peers.pace(self.member.fetches_on());
+        }
     }
 
     fn prepare(&mut self, submissions: Submissions, started: Time) {

@@ -100,6 +100,7 @@ impl<S: Shared> Member<S> {
     }
 
     fn view_changed(&mut self, now: Time, view: View) {
+        self.defers = false;
         match view {
             // What was delivered before is applied first, because the service goes on from there.
             View::Primary { last } => {

@@ -72,6 +72,12 @@ impl Transfer {
 }
 
 impl<S: Shared> Member<S> {
+    /// The link on which a tree is arriving.
+    #[must_use]
+    pub fn fetches_on(&self) -> Option<LinkId> {
+        self.transfer.fetching.as_ref().map(|fetching| fetching.link)
+    }
+
     /// Sends the tree, after applying everything that may be applied.
     pub(super) fn send_snapshot(&mut self, now: Time, link: LinkId, out: &mut Vec<Output>) {
         self.pass_gates(now);
@@ -89,7 +95,6 @@ impl<S: Shared> Member<S> {
         rest: Bytes,
         out: &mut Vec<Output>,
     ) {
-        self.gated.clear(); // these deliveries belong to the history that is replaced
         let Transfer { tree, field_size_max, .. } = self.transfer;
         let mut receiver = SnapshotReceiver::new(tree, at).with_length_max(field_size_max);
         if self.order == Order::Requests {
@@ -135,6 +140,8 @@ impl<S: Shared> Member<S> {
             Ok(SnapshotProgress::Done { tree, rest }) => {
                 let at = fetching.at;
                 self.transfer.fetching = None;
+                // Only now: the engine does not deliver them again if the tree fails to arrive.
+                self.gated.clear();
                 self.replace_tree(*tree);
                 let rest = vec![rest];
                 self.transfer.installing = Some(Installing { link, at, rest, begun: false });

@@ -22,6 +22,7 @@ impl Driver {
     /// well.
     pub(super) fn commit_all(&mut self) {
         self.peers.flush();
+        self.apply_deferred();
         if let Some(upto) = self.end_commit(Waits::Yes) {
             self.durable(upto);
         }
@@ -46,6 +47,7 @@ impl Driver {
             if let Some(upto) = self.end_commit(Waits::No) {
                 break upto;
             }
+            self.apply_deferred();
             // If more has arrived, preparing it is better than waiting for the disk.
             if inbox.is_pending() || !self.is_syncing() {
                 return;
@@ -65,6 +67,15 @@ impl Driver {
                 Order::Transactions => OVERLAPPED_MIN,
                 Order::Requests => OVERLAPPED_MIN_WITH_TOKEN,
             }
+    }
+
+    /// Has the member apply what it has deferred, and sends what follows from that.
+    pub(super) fn apply_deferred(&mut self) {
+        if !self.is_over {
+            self.member.apply_deferred(self.clock.now(), self.clock.wall(), &mut self.outputs);
+            self.perform();
+        }
+        self.peers.flush();
     }
 
     fn is_syncing(&self) -> bool {

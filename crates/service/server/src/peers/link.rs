@@ -16,7 +16,7 @@ use broadcast::{Channel, LinkId};
 use bytes::Bytes;
 use std::fmt;
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::task::{Context, Poll, Waker};
 use std::time::Instant;
 
@@ -28,6 +28,8 @@ pub(crate) struct Link {
     state: Mutex<State>,
     /// Bytes that the task has read and the member has not handled.
     unhandled: AtomicUsize,
+    /// Whether the task reads only when the member has handled all bytes before.
+    is_paced: AtomicBool,
 }
 
 #[derive(Default)]
@@ -58,7 +60,8 @@ impl fmt::Debug for Link {
 
 impl Link {
     pub(super) fn new(id: LinkId, channel: Channel, socket: Socket) -> Link {
-        Link { id, channel, socket, state: Mutex::default(), unhandled: AtomicUsize::new(0) }
+        let (state, unhandled, is_paced) = Default::default();
+        Link { id, channel, socket, state, unhandled, is_paced }
     }
 
     pub(super) fn socket(&self) -> &Socket {
@@ -212,13 +215,25 @@ impl Link {
     /// Whether so many bytes wait for the member that the task must not read more. The task is
     /// woken when that has changed.
     pub(super) fn is_full(&self) -> bool {
-        self.unhandled.load(Ordering::SeqCst) > UNHANDLED_MAX
+        self.unhandled.load(Ordering::SeqCst) > self.unhandled_max()
+    }
+
+    /// Says whether the task reads only when the member has handled all bytes before.
+    pub(super) fn pace(&self, is_paced: bool) {
+        if self.is_paced.swap(is_paced, Ordering::SeqCst) != is_paced {
+            wake(&mut lock(&self.state));
+        }
+    }
+
+    fn unhandled_max(&self) -> usize {
+        if self.is_paced.load(Ordering::SeqCst) { 0 } else { UNHANDLED_MAX }
     }
 
     /// Notes that the member handles this many bytes.
     pub(super) fn handled(&self, size: usize) {
         let before = self.unhandled.fetch_sub(size, Ordering::SeqCst);
-        if before > UNHANDLED_MAX && before - size <= UNHANDLED_MAX {
+        let max = self.unhandled_max();
+        if before > max && before - size <= max {
             wake(&mut lock(&self.state));
         }
     }

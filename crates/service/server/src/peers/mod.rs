@@ -180,6 +180,11 @@ impl Peers {
         }
     }
 
+    /// Has this link bring one read in each round, and all others as much as has come.
+    pub(crate) fn pace(&self, paced: Option<LinkId>) {
+        self.open.iter().for_each(|(id, open)| open.link.pace(paced == Some(*id)));
+    }
+
     /// Begins to connect to another member. The link then comes up or goes down.
     pub(crate) fn dial(&mut self, link: LinkId, channel: Channel, to: Addresses) {
         let place = self.home.place();
