@@ -129,6 +129,11 @@ const STEPS: &[Step] = &[
         command: sim!["recipes", "--engine", "raft", "--seeds", "150", "--from", "50"],
         company: Company::None,
     },
+    Step {
+        name: "recipes-totem",
+        command: &["{quorate}", "sim", "recipes", "--engine", "totem", "--seeds", "150"],
+        company: Company::None,
+    },
     Step { name: "engines", command: sim!["engines", "--seeds", "1000"], company: Company::None },
     Step {
         name: "engines-raft",

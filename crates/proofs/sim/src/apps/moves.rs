@@ -318,9 +318,13 @@ impl World {
         (0..self.apps.len()).all(is_done) && self.left_nodes().is_some_and(|left| left.is_empty())
     }
 
-    /// The ephemeral nodes that there are, as the leader knows them; `None` without one.
+    /// The ephemeral nodes that there are, as the leader knows them, or any member of a ring; `None`
+    /// without one.
     fn left_nodes(&self) -> Option<Vec<String>> {
-        let leads = |member: &&usize| self.sites[**member].leads() && self.sites[**member].serves();
+        let leads = |member: &&usize| {
+            let site = &self.sites[**member];
+            site.serves() && (site.leads() || self.options.orders_requests())
+        };
         let leader = self.core.iter().find(leads)?;
         let tree = &self.sites[*leader].host.as_ref()?.shared.0.borrow().tree;
         Some(tree.sessions().flat_map(|(session, _)| tree.ephemerals(session)).collect())
