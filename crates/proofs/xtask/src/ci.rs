@@ -364,7 +364,7 @@ fn perform(name: &str, words: &[&str]) -> Result<()> {
 fn command(words: &[&str]) -> Result<Command> {
     let quorate = std::path::absolute("target/release/quorate")?;
     let in_place = |arg: &&str| arg.replace("{quorate}", &quorate.to_string_lossy());
-    let mut command = Command::new(words[0]);
+    let mut command = Command::new(in_place(&words[0]));
     command
         .args(words[1..].iter().map(in_place))
         .env("QUORATE_BIN", &quorate)
