@@ -2,7 +2,7 @@
 
 use jute::{Decode, Encode, Reader};
 use std::borrow::Cow;
-use std::io::{Read, Write};
+use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 use wire::{Acls, ConnectRequest, ConnectResponse, CreateRequest, OpCode, RequestHeader};
@@ -61,7 +61,8 @@ impl<S: Read + Write> Client<S> {
             read_only: Some(false),
         }
         .encode(&mut frame);
-        self.send_frame(&frame);
+        // Over TLS a write waits for the server's half of the handshake, and so sees it hang up.
+        unless_hung_up(self.try_send_frame(&frame))?;
         let frame = self.frame()?;
         Some(ConnectResponse::decode(&mut Reader::new(&frame)).unwrap())
     }
@@ -133,8 +134,12 @@ impl<S: Read + Write> Client<S> {
     }
 
     pub(super) fn send_frame(&mut self, frame: &[u8]) {
+        self.try_send_frame(frame).unwrap();
+    }
+
+    fn try_send_frame(&mut self, frame: &[u8]) -> io::Result<()> {
         let length = i32::try_from(frame.len()).unwrap().to_be_bytes();
-        self.stream.write_all(&[&length, frame].concat()).unwrap();
+        self.stream.write_all(&[&length, frame].concat())
     }
 
     /// Waits until the server hangs up, and gives what it said before.
@@ -142,22 +147,25 @@ impl<S: Read + Write> Client<S> {
         let mut rest = Vec::new();
         match self.stream.read_to_end(&mut rest) {
             Ok(_) => {}
-            Err(error) => assert_eq!(error.kind(), std::io::ErrorKind::ConnectionReset),
+            Err(error) => assert_eq!(error.kind(), io::ErrorKind::ConnectionReset),
         }
         rest
     }
 
     fn frame(&mut self) -> Option<Vec<u8>> {
         let mut length = [0; 4];
-        match self.stream.read_exact(&mut length) {
-            Ok(()) => {}
-            Err(error) if error.kind() == std::io::ErrorKind::WouldBlock => panic!("no answer"),
-            Err(_) => return None,
-        }
+        unless_hung_up(self.stream.read_exact(&mut length))?;
         let mut frame = vec![0; usize::try_from(i32::from_be_bytes(length)).unwrap()];
         self.stream.read_exact(&mut frame).unwrap();
         Some(frame)
     }
+}
+
+/// `None` if the server has closed the connection. One that only stays silent fails the test.
+fn unless_hung_up(result: io::Result<()>) -> Option<()> {
+    let is_silent = result.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock);
+    assert!(!is_silent, "no answer");
+    result.ok()
 }
 
 /// The answer to a four-letter word.
