@@ -90,10 +90,9 @@ impl Core {
             journal.persist(Record::Base(base.clone()), out);
             base
         });
-        let (recent_entries, recent_bytes) =
-            (config.limits.recent_entries, config.limits.recent_bytes);
+        let retention = config.limits.retention();
         let (names, chosen) = (config.names, chosen.cast_unsigned());
-        let parts = Parts { base, slots, applied, chosen, recent_entries, recent_bytes, names };
+        let parts = Parts { base, slots, applied, chosen, retention, names };
         let log = Log::recover(parts, out)?;
         let promised = Ballot { round: round.cast_unsigned(), node: NodeId(node.cast_unsigned()) };
         let links = Links::new(config.me, config.cluster, config.limits.patience());

@@ -94,8 +94,7 @@ pub(crate) struct Parts {
     pub(crate) applied: Zxid,
     /// The last slot that an earlier run knew to be chosen.
     pub(crate) chosen: u64,
-    pub(crate) recent_entries: usize,
-    pub(crate) recent_bytes: usize,
+    pub(crate) retention: Retention,
     pub(crate) names: fn(&[u8]) -> Option<Configuration>,
 }
 
@@ -103,7 +102,7 @@ impl Log {
     /// The log that the disk holds. What an earlier run knew to be chosen behind the service's state
     /// is delivered now.
     pub(crate) fn recover(parts: Parts, out: &mut Vec<Output>) -> Result<Log, String> {
-        let Parts { base, slots, applied, chosen, recent_entries, recent_bytes, names } = parts;
+        let Parts { base, slots, applied, chosen, retention, names } = parts;
         let (mark, members) = Mark::decode(&base)?;
         let mut log = Log {
             base: mark,
@@ -117,7 +116,7 @@ impl Log {
             records: Records::behind(base.index),
             marks: Marks::default(),
             disk_base: mark.slot,
-            retention: Retention::new(recent_entries, recent_bytes),
+            retention,
             names,
         };
         for slot in slots {

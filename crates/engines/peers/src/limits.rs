@@ -10,6 +10,7 @@
 //! place.
 
 use crate::links::Patience;
+use crate::retention::Retention;
 use std::time::Duration;
 
 /// How far clocks may differ in speed, on which lease reads rest.
@@ -82,11 +83,17 @@ pub struct Limits {
     /// member restarts.
     pub recent_entries: usize,
     /// How many bytes those entries may take. Default: 64 MiB. The limit that is reached first
-    /// counts. More stay while a member catches up: see [`Retention`](crate::Retention).
+    /// counts. More stay while a member catches up: see [`Retention`].
     pub recent_bytes: usize,
 }
 
 impl Limits {
+    /// Which delivered entries a log keeps in memory.
+    #[must_use]
+    pub fn retention(&self) -> Retention {
+        Retention::new(self.recent_entries, self.recent_bytes)
+    }
+
     /// What the connections need of it.
     #[must_use]
     pub const fn patience(&self) -> Patience {

@@ -77,10 +77,8 @@ struct Parts {
     slots: Vec<Slot>,
     /// Up to where the service's state goes.
     applied: Zxid,
-    /// How many delivered entries stay in memory.
-    recent_entries: usize,
-    /// How many bytes those may take.
-    recent_bytes: usize,
+    /// Which delivered entries stay in memory.
+    retention: Retention,
     /// Finds the new members in an item that changes them.
     names: fn(&[u8]) -> Option<Configuration>,
 }
@@ -123,8 +121,7 @@ impl Log {
             journal.persist(Record::Base(base.clone()), out);
             base
         });
-        let Limits { recent_entries, recent_bytes, .. } = limits;
-        Log::recover(Parts { base, slots, applied, recent_entries, recent_bytes, names })
+        Log::recover(Parts { base, slots, applied, retention: limits.retention(), names })
     }
 
     /// The log that the disk holds. What the service's state holds was committed; of the entries
@@ -133,7 +130,7 @@ impl Log {
     /// # Errors
     /// If the slots do not follow one another, or something in them cannot be read.
     fn recover(parts: Parts) -> Result<Log, String> {
-        let Parts { base, slots, applied, recent_entries, recent_bytes, names } = parts;
+        let Parts { base, slots, applied, retention, names } = parts;
         let Base { index, period: term, at, configuration } = base;
         let configuration = Configuration::decode(&configuration).map_err(|e| e.to_string())?;
         let mark = Mark { index, term, at };
@@ -147,7 +144,7 @@ impl Log {
             configurations: [(index, Arc::new(configuration))].into(),
             disk_base: index,
             marks: Marks::default(),
-            retention: Retention::new(recent_entries, recent_bytes),
+            retention,
             names,
         };
         for slot in slots {

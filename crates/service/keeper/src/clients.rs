@@ -33,3 +33,13 @@ pub trait Clients {
         self.with_all(&mut |connection| connection.close());
     }
 }
+
+/// The connections of a member that has none, such as one whose data a tool replays.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct NoClients;
+
+impl Clients for NoClients {
+    fn with(&mut self, _: ConnectionId, _: &mut dyn FnMut(&mut Connection)) {}
+
+    fn look_at_all(&mut self, _: &mut dyn FnMut(&Connection)) {}
+}

@@ -29,7 +29,7 @@ mod watches;
 mod tests;
 
 pub use broadcast::Proposal;
-pub use clients::Clients;
+pub use clients::{Clients, NoClients};
 pub use config::{Config, LocalSessions, ReaperConfig};
 pub use connection::{
     Access, Connection, Desk, Latency, OUTBOX_MAX_BYTES, OUTBOX_PAUSE_BYTES, Reply, Stats, Tally,

@@ -1,6 +1,6 @@
 //! The log by itself.
 
-use super::{Entry, Log, Parts, Payload, Persisted};
+use super::{Entry, Log, Parts, Payload, Persisted, Retention};
 use crate::configuration::tests::of;
 use base::{Lsn, Zxid};
 use broadcast::{Base, Output, Record, Slot, SlotKind};
@@ -19,10 +19,9 @@ fn slot(index: u64, period: u64) -> Slot {
 
 fn log(slots: &[(u64, u64)], applied: i64) -> Log {
     let slots = slots.iter().map(|(index, period)| slot(*index, *period)).collect();
-    let (recent_entries, recent_bytes) = (4, 1000);
+    let retention = Retention::new(4, 1000);
     let (base, applied) = (base(0, 0, 0), Zxid(applied));
-    Log::recover(Parts { base, slots, applied, recent_entries, recent_bytes, names: |_| None })
-        .expect("a good log")
+    Log::recover(Parts { base, slots, applied, retention, names: |_| None }).expect("a good log")
 }
 
 /// The answer is the largest index whose term is not later than the one that was asked for.
@@ -88,10 +87,9 @@ fn the_disk_is_freed_up_to_a_mark_that_its_state_holds() {
 #[test]
 fn what_cannot_be_gone_on_with_is_refused() {
     let recover = |slots: Vec<Slot>, applied| {
-        let (recent_entries, recent_bytes) = (4, 1000);
+        let retention = Retention::new(4, 1000);
         let (base, applied) = (base(0, 0, 0), Zxid(applied));
-        Log::recover(Parts { base, slots, applied, recent_entries, recent_bytes, names: |_| None })
-            .err()
+        Log::recover(Parts { base, slots, applied, retention, names: |_| None }).err()
     };
     assert!(recover(vec![slot(2, 1)], 0).is_some(), "a gap");
     assert!(recover(vec![slot(1, 1)], 2).is_some(), "a state that the log does not reach");

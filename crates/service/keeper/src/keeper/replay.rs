@@ -1,8 +1,8 @@
 //! Works out requests without a member, for tools that read the data of a stopped one.
 
 use super::{Keeper, Outgoing, Section};
-use crate::{Clients, Config, Connection, Submissions, Watches};
-use base::{ConnectionId, Time, WallTime, Zxid};
+use crate::{Config, NoClients, Submissions, Watches};
+use base::{Time, WallTime, Zxid};
 use std::sync::Arc;
 use tree::Tree;
 use wire::quorum::OrderedRequest;
@@ -27,7 +27,7 @@ pub fn replay(
         let mut section = Section {
             tree,
             watches: &mut watches,
-            clients: &mut Nobody,
+            clients: &mut NoClients,
             submissions: &mut submissions,
             outgoing: &mut outgoing,
             now,
@@ -35,13 +35,4 @@ pub fn replay(
         keeper.deliver(&mut section, at, None, &item);
     }
     Ok(())
-}
-
-/// The clients of a member that does not run.
-struct Nobody;
-
-impl Clients for Nobody {
-    fn with(&mut self, _: ConnectionId, _: &mut dyn FnMut(&mut Connection)) {}
-
-    fn look_at_all(&mut self, _: &mut dyn FnMut(&Connection)) {}
 }

@@ -1,42 +1,17 @@
 //! A member over an engine that orders requests, in which every member proposes.
 
 use super::{Beginning, EngineConfig, MemberEngine, StartEngine, shown};
-use crate::{CheckpointConfig, Config, Input, Member, Output, RecoverError, Shared, Start};
+use crate::{CheckpointConfig, Config, Input, Member, OneThread, Output, RecoverError, Start};
 use ::base::{ConnectionId, Lsn, Machine, Rng, SessionId, Time, WallTime, Zxid};
 use broadcast::{Order, Proposal, Record, Slot, SlotKind, View};
-use keeper::{Ask, Clients, Connection, Ids, Origin, Submissions, Watches};
-use std::cell::RefCell;
-use std::rc::Rc;
+use keeper::{Ask, Ids, NoClients, Origin, Submissions};
 use std::sync::{Arc, Mutex};
 use tree::Tree;
 use wire::OpCode;
 use wire::quorum::Membership;
 
 /// A tree without connections.
-#[derive(Clone)]
-struct Quiet(Rc<RefCell<Tree>>);
-
-struct Nobody;
-
-impl Clients for Nobody {
-    fn with(&mut self, _: ConnectionId, _: &mut dyn FnMut(&mut Connection)) {}
-
-    fn look_at_all(&mut self, _: &mut dyn FnMut(&Connection)) {}
-}
-
-impl Shared for Quiet {
-    fn read<R>(&self, act: impl FnOnce(&Tree) -> R) -> R {
-        act(&self.0.borrow())
-    }
-
-    fn with_clients<R>(&self, act: impl FnOnce(&Tree, &mut dyn Clients) -> R) -> R {
-        act(&self.0.borrow(), &mut Nobody)
-    }
-
-    fn write<R>(&self, act: impl FnOnce(&mut Tree, &mut Watches, &mut dyn Clients) -> R) -> R {
-        act(&mut self.0.borrow_mut(), &mut Watches::default(), &mut Nobody)
-    }
-}
+type Quiet = OneThread<NoClients>;
 
 /// The position of a change of the members, and the voters from then on.
 type Told = (Zxid, Vec<i64>);
@@ -125,7 +100,7 @@ fn member(out: &mut Vec<Output>) -> (Member<Quiet>, Quiet, Arc<Mutex<Vec<Told>>>
         field_size_max: keeper.field_size_max,
         keeper,
     };
-    let shared = Quiet(Rc::new(RefCell::new(Tree::new(config.tree))));
+    let shared = Quiet::new(Tree::new(config.tree));
     let (rng, start, at) = (Rng::new(1), Start::default(), Time::ZERO);
     let member = Member::recover(shared.clone(), &config, start, at, WallTime(0), rng, out);
     (member.unwrap(), shared, told)
@@ -159,7 +134,7 @@ fn requests_are_applied_when_they_are_durable_and_void_ones_are_proposed_again()
     let mut submissions = Submissions::default();
     (0..3).for_each(|slot| open(&mut submissions, slot));
     member.handle(Time::ZERO, Input::Submitted { submissions, wall }, &mut out);
-    let sessions = || shared.0.borrow().sessions().count();
+    let sessions = || shared.0.borrow().tree.sessions().count();
     for opened in 0..3 {
         member.handle(Time::ZERO, Input::TimerExpired { wall }, &mut out);
         assert_eq!(sessions(), opened, "its record is not durable");
@@ -181,7 +156,7 @@ fn the_engine_is_told_of_members_that_a_request_has_changed() {
     open(&mut submissions, 0);
     member.handle(Time::ZERO, Input::Submitted { submissions, wall }, &mut out);
     pass(&mut member, 1, &mut out);
-    let (session, _) = shared.0.borrow().sessions().next().unwrap();
+    let (session, _) = shared.0.borrow().tree.sessions().next().unwrap();
     let mut body = Vec::new();
     [None, Some(&b"3"[..]), None].iter().for_each(|text| jute::put_buffer(&mut body, *text));
     jute::put_long(&mut body, -1);
@@ -191,7 +166,7 @@ fn the_engine_is_told_of_members_that_a_request_has_changed() {
     assert!(told.lock().unwrap().is_empty());
     pass(&mut member, 2, &mut out);
     assert_eq!(*told.lock().unwrap(), [(Zxid(2), vec![1, 2])]);
-    assert_eq!(shown(&shared.0.borrow()).map(|members| members.version()), Some(2));
+    assert_eq!(shown(&shared.0.borrow().tree).map(|members| members.version()), Some(2));
 }
 
 const MEMBERS: &[u8] = b"server.1=a:1:2\nserver.2=b:1:2\nserver.3=c:1:2\nversion=0";
