@@ -313,6 +313,12 @@ impl Port {
         }
     }
 
+    /// Has [`Event::Closed`] and [`Event::Unreachable`] said again at the next error, as if all members
+    /// had been heard. It is for hosts that list members under other numbers than their own.
+    pub fn forget_troubles(&mut self) {
+        self.links.values_mut().for_each(Link::heard);
+    }
+
     /// Makes the next wait short if there is something to receive that no socket has any more.
     fn announce(&self) {
         let group = self.group.as_ref();

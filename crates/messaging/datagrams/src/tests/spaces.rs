@@ -73,6 +73,9 @@ fn a_port_outlives_its_network() {
         let is_away = |event: &Event| matches!(event, Event::Unreachable(Some(NodeId(2)), _));
         assert_eq!(hear(&mut one, is_away).len(), 1, "it is said once");
         assert!(one.figures().unsent > 0);
+        one.forget_troubles();
+        one.send_all(&[b"lost, too"]).unwrap();
+        assert_eq!(hear(&mut one, is_away).len(), 1, "and once more on demand");
         ip(&["address", "add", "127.0.0.1/8", "dev", "lo"]).unwrap();
         one.send_all(&[b"after"]).unwrap();
         one.flush();

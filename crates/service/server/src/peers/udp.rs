@@ -39,6 +39,8 @@ pub(crate) struct Udp {
     /// Empty between two reads; its memory is used again.
     events: Vec<Event>,
     troubles: Quiet,
+    /// When the port may report again what it has reported before.
+    next_reminder: Instant,
     /// How many datagrams of strangers the log has told of.
     strangers: u64,
 }
@@ -96,7 +98,13 @@ impl Udp {
 
     /// Takes what has come, up to the port's bound. The task calls again if there is more.
     pub(super) fn read(&mut self, mut take: impl FnMut(Bytes)) {
-        self.port.wait(Some(Instant::now()));
+        let now = Instant::now();
+        if now >= self.next_reminder {
+            // The port would wait until it hears the member, which it knows by no link's number.
+            self.port.forget_troubles();
+            self.next_reminder = now + REMIND_EVERY;
+        }
+        self.port.wait(Some(now));
         if !self.port.receive(&mut self.events) {
             self.port.waker().wake();
         }
@@ -155,6 +163,7 @@ pub(super) async fn listen(listening: &Listening) -> Result<(), String> {
         was_read: Arc::clone(&was_read),
         events: Vec::new(),
         troubles: Quiet::default(),
+        next_reminder: Instant::now(),
         strangers: 0,
     };
     home.tell(&place.worker, Fact::UdpOpened { udp: Box::new(udp), listening });
@@ -203,6 +212,8 @@ async fn follow(keys: Keyring) {
 
 /// How often the file of the keys is read.
 const KEYS_EVERY: Duration = Duration::from_secs(1);
+/// How often the log repeats that datagrams cannot be sent to a member.
+const REMIND_EVERY: Duration = Duration::from_secs(60);
 const FITS: &str = "an engine sends no datagram that UDP cannot carry";
 const STRANGERS: &str = "datagrams with another key or of another cluster were dropped: compare \
                          quorate.totem.keyFile and quorate.cluster";
