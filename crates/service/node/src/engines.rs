@@ -185,8 +185,7 @@ pub trait MemberEngine:
     }
 
     /// Whether this member looks for a leader, or without one for others. Without a quorum it may
-    /// then serve only reads, if the configuration allows that. One that catches up does not look any
-    /// more: its clients would not hear of what comes with another member's state.
+    /// then serve only reads, if the configuration allows that.
     fn is_looking(&self) -> bool {
         false
     }

@@ -202,6 +202,12 @@ impl<S: Shared> Member<S> {
         self.defers = true;
     }
 
+    /// Whether [`Member::apply_deferred`] has to be called.
+    #[must_use]
+    pub fn defers(&self) -> bool {
+        self.defers
+    }
+
     /// Applies what was deferred, and from now on everything at once.
     pub fn apply_deferred(&mut self, now: Time, wall: WallTime, out: &mut Vec<Output>) {
         if std::mem::take(&mut self.defers) && !self.gated.is_empty() {
@@ -302,7 +308,7 @@ impl<S: Shared> Member<S> {
                 self.pass_gates(now);
             }
             self.members_changed();
-            if self.engine.is_looking() {
+            if self.engine.is_looking() && !self.transfer.is_under_way() {
                 self.keeper.looks_for_others(now);
             } else {
                 self.keeper.has_found_others();

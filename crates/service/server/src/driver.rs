@@ -185,6 +185,7 @@ impl Driver {
             Pace::Whole => self.commit_all(),
         }
         self.apply_deferred();
+        self.peers.flush(); // a disk that has failed leaves messages, too
         inbox.member_has(self.member.keeper().outstanding());
         self.count_decided();
         let ended = self.clock.now();

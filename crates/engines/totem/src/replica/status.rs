@@ -83,12 +83,6 @@ impl Replica {
         }
     }
 
-    /// Whether this member takes the state of another one, or is about to.
-    #[must_use]
-    pub fn is_catching_up(&self) -> bool {
-        self.fetching.is_some() || matches!(self.phase, Phase::Behind(_))
-    }
-
     /// The last position that is decided.
     #[must_use]
     pub fn decided_at(&self) -> Zxid {

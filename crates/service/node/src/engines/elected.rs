@@ -53,11 +53,6 @@ pub(super) trait Led: Machine<Input = Input, Output = Output> + fmt::Debug + Sen
     /// The leader, if the member knows one; itself if it leads.
     fn leader(&self) -> Option<NodeId>;
 
-    /// See [`MemberEngine::is_looking`].
-    fn is_looking(&self) -> bool {
-        self.leader().is_none()
-    }
-
     /// The last zxid that it knows to be decided.
     fn committed_at(&self) -> Zxid;
 
@@ -281,7 +276,7 @@ impl<E: Led> MemberEngine for Elected<E> {
     }
 
     fn is_looking(&self) -> bool {
-        self.engine.is_looking()
+        self.engine.leader().is_none()
     }
 
     fn committed(&self) -> Option<Zxid> {

@@ -88,10 +88,6 @@ impl Led for Replica {
         self.first_voter()
     }
 
-    fn is_looking(&self) -> bool {
-        self.first_voter().is_none() && !self.is_catching_up()
-    }
-
     fn committed_at(&self) -> Zxid {
         self.decided_at()
     }

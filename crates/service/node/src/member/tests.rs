@@ -5,38 +5,64 @@ use crate::engines::{Beginning, EngineConfig, MemberEngine, StartEngine};
 use crate::recovery::RecoverError;
 use crate::testing::{CONFIG, entry};
 use crate::{CheckpointConfig, Input, OneThread, Shared};
-use base::{ConnectionId, Lsn, Machine, Rng, Time, WallTime, Zxid};
-use broadcast::{LinkId, Output};
+use base::{Lsn, Machine, Rng, Time, WallTime, Zxid};
+use broadcast::{LinkId, Output, View};
 use bytes::Bytes;
-use keeper::{Clients, Connection};
+use keeper::NoClients;
 use std::sync::Arc;
+use std::time::Duration;
 use tree::Tree;
 
 #[test]
 fn a_delivery_that_waits_for_the_disk_is_applied_if_a_state_fails_to_arrive() {
-    let (link, now, wall, out) = (LinkId(1), Time::ZERO, WallTime(0), &mut Vec::new());
-    let script = Script(vec![
-        Output::Deliver { at: Zxid(1), context: None, item: entry(1, "own"), after: Lsn(1) },
-        Output::FetchSnapshot { link, at: Zxid(9), rest: Bytes::new() },
-    ]);
-    let config = Config {
-        keeper: Arc::new(keeper::Config::standalone()),
-        checkpoint: CheckpointConfig { txns: 100, log_bytes: None },
-        engine: EngineConfig::Other(Arc::new(script)),
-        tree: CONFIG,
-        field_size_max: 1 << 20,
-    };
-    let shared = OneThread::<Nobody>::new(Tree::new(CONFIG));
-    let (start, rng) = (Start::default(), Rng::new(1));
-    let mut member = Member::recover(shared.clone(), &config, start, now, wall, rng, out).unwrap();
-    assert_eq!(member.fetches_on(), Some(link));
-    member.handle(now, Input::LinkDown { link, reason: String::new() }, out);
+    let item = entry(1, "own");
+    let deliver = Output::Deliver { at: Zxid(1), context: None, item, after: Lsn(1) };
+    let (mut member, shared) = start(keeper::Config::standalone(), vec![deliver]);
+    let out = &mut Vec::new();
+    member.handle(NOW, offer(), out);
+    assert_eq!(member.fetches_on(), Some(LINK));
+    member.handle(NOW, Input::LinkDown { link: LINK, reason: String::new() }, out);
     assert!(shared.read(|tree| tree.find("/n1").is_none()));
-    member.handle(now, Input::Durable { upto: Lsn(1), wall }, out);
+    member.handle(NOW, Input::Durable { upto: Lsn(1), wall: WALL }, out);
     assert!(shared.read(|tree| tree.find("/n1").is_some()));
 }
 
-/// Says this at its start, and nothing later.
+#[test]
+fn there_is_no_read_only_mode_while_a_state_arrives() {
+    let read_only_after = Some(Duration::ZERO);
+    let config = keeper::Config { read_only_after, alone: false, ..keeper::Config::standalone() };
+    let (mut member, _) = start(config, vec![Output::View(View::WithoutQuorum)]);
+    let mut is_read_only_after = |input| {
+        member.handle(NOW, input, &mut Vec::new());
+        member.handle(NOW, Input::TimerExpired { wall: WALL }, &mut Vec::new());
+        member.keeper().is_read_only()
+    };
+    assert!(is_read_only_after(Input::TimerExpired { wall: WALL }));
+    assert!(!is_read_only_after(offer()));
+    assert!(is_read_only_after(Input::LinkDown { link: LINK, reason: String::new() }));
+}
+
+type NoConnections = OneThread<NoClients>;
+
+fn start(keeper: keeper::Config, first: Vec<Output>) -> (Member<NoConnections>, NoConnections) {
+    let config = Config {
+        keeper: Arc::new(keeper),
+        checkpoint: CheckpointConfig { txns: 100, log_bytes: None },
+        engine: EngineConfig::Other(Arc::new(Script(first))),
+        tree: CONFIG,
+        field_size_max: 1 << 20,
+    };
+    let shared = NoConnections::new(Tree::new(CONFIG));
+    let (start, rng, out) = (Start::default(), Rng::new(1), &mut Vec::new());
+    (Member::recover(shared.clone(), &config, start, NOW, WALL, rng, out).unwrap(), shared)
+}
+
+/// Has the engine begin to take a state.
+fn offer() -> Input {
+    Input::Received { link: LINK, bytes: Bytes::from_static(b"state"), wall: WALL }
+}
+
+/// Says this at its start, never finds a leader, and takes a state from whoever sends something.
 #[derive(Clone, Debug)]
 struct Script(Vec<Output>);
 
@@ -47,24 +73,29 @@ impl StartEngine for Script {
     }
 }
 
-impl MemberEngine for Script {}
+impl MemberEngine for Script {
+    fn is_looking(&self) -> bool {
+        true
+    }
+}
 
 impl Machine for Script {
     type Input = broadcast::Input;
     type Output = Output;
 
-    fn handle(&mut self, _: Time, _: broadcast::Input, _: &mut Vec<Output>) {}
+    fn handle(&mut self, _: Time, input: broadcast::Input, out: &mut Vec<Output>) {
+        if let broadcast::Input::Received { link, bytes } = input
+            && !bytes.is_empty()
+        {
+            out.push(Output::FetchSnapshot { link, at: Zxid(9), rest: Bytes::new() });
+        }
+    }
 
     fn deadline(&self) -> Option<Time> {
         None
     }
 }
 
-#[derive(Default)]
-struct Nobody;
-
-impl Clients for Nobody {
-    fn with(&mut self, _: ConnectionId, _: &mut dyn FnMut(&mut Connection)) {}
-
-    fn look_at_all(&mut self, _: &mut dyn FnMut(&Connection)) {}
-}
+const LINK: LinkId = LinkId(1);
+const NOW: Time = Time::ZERO;
+const WALL: WallTime = WallTime(0);

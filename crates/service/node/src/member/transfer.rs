@@ -69,6 +69,11 @@ impl Transfer {
     pub(super) fn new(tree: tree::Config, field_size_max: usize) -> Transfer {
         Transfer { tree, field_size_max, fetching: None, installing: None }
     }
+
+    /// Whether a tree is arriving, or is not on the disk yet.
+    pub(super) fn is_under_way(&self) -> bool {
+        self.fetching.is_some() || self.installing.is_some()
+    }
 }
 
 impl<S: Shared> Member<S> {
@@ -101,6 +106,10 @@ impl<S: Shared> Member<S> {
             receiver = receiver.exactly();
         }
         self.transfer.fetching = Some(Fetching { link, at, receiver });
+        // Read-only mode ends first, since `rest` may hold the whole tree. Its clients would read the
+        // new tree, and their watches would miss what has changed.
+        self.keeper.has_found_others();
+        self.answer_ready(now);
         self.feed(now, rest, out);
     }
 

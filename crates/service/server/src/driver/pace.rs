@@ -71,11 +71,11 @@ impl Driver {
 
     /// Has the member apply what it has deferred, and sends what follows from that.
     pub(super) fn apply_deferred(&mut self) {
-        if !self.is_over {
+        if self.member.defers() && !self.is_over {
             self.member.apply_deferred(self.clock.now(), self.clock.wall(), &mut self.outputs);
             self.perform();
+            self.peers.flush();
         }
-        self.peers.flush();
     }
 
     fn is_syncing(&self) -> bool {

@@ -62,6 +62,8 @@ pub(crate) struct Peers {
     listenings: u64,
     /// Links whose frames [`Peers::flush`] has to write.
     unsent: Vec<LinkId>,
+    /// See [`Peers::pace`].
+    paced: Option<LinkId>,
     /// The link that ended last, and the address of its other side, for the log.
     last_gone: Option<(LinkId, SocketAddr)>,
     /// The last figures of learners whose links have ended since [`Peers::take_queued`].
@@ -98,6 +100,7 @@ impl Peers {
             datagrams: VecDeque::new(),
             listenings: 0,
             unsent: Vec::new(),
+            paced: None,
             last_gone: None,
             last_queued: Vec::new(),
         }
@@ -181,8 +184,10 @@ impl Peers {
     }
 
     /// Has this link bring one read in each round, and all others as much as has come.
-    pub(crate) fn pace(&self, paced: Option<LinkId>) {
-        self.open.iter().for_each(|(id, open)| open.link.pace(paced == Some(*id)));
+    pub(crate) fn pace(&mut self, paced: Option<LinkId>) {
+        if std::mem::replace(&mut self.paced, paced) != paced {
+            self.open.iter().for_each(|(id, open)| open.link.pace(paced == Some(*id)));
+        }
     }
 
     /// Begins to connect to another member. The link then comes up or goes down.
