@@ -23,6 +23,9 @@ struct Entry {
     commit: Commit,
     /// The new configuration, if the transaction changes the members.
     configuration: Option<Configuration>,
+    /// The key of the last entry up to this one that changes the members; 0 if there is none. The world
+    /// asks for changes after each step, and must not walk through the whole history for that.
+    last_change: i64,
     /// What it changes below the folder of recipes.
     changes: Vec<Change>,
 }
@@ -136,16 +139,23 @@ impl Ledger {
         }
         let configuration = observe::configuration(record);
         let changes = observe::changes_of_recipes(record);
-        let entry = Entry { before: tip, record: hash, commit, configuration, changes };
+        let last_change = if configuration.is_some() { key } else { self.last_change(tip) };
+        let entry =
+            Entry { before: tip, record: hash, commit, configuration, last_change, changes };
         Ok(Some(&self.entries.entry(key).or_insert(entry).commit))
     }
 
     /// The changes of the members after `key` in the history that ends with `tip`, beginning with
     /// the last one.
     pub(crate) fn changes(&self, key: i64, tip: i64) -> impl Iterator<Item = &Configuration> {
-        let history = std::iter::successors(Some(tip), |at| Some(self.entries.get(at)?.before));
+        let earlier = |at: &i64| Some(self.last_change(self.entries.get(at)?.before));
+        let history = std::iter::successors(Some(self.last_change(tip)), earlier);
         let behind = history.take_while(move |at| *at > key);
         behind.filter_map(|at| self.entries.get(&at)?.configuration.as_ref())
+    }
+
+    fn last_change(&self, tip: i64) -> i64 {
+        self.entries.get(&tip).map_or(0, |entry| entry.last_change)
     }
 
     /// The last change of the members up to `key`, that entry included; `None` if there was none.
