@@ -225,8 +225,12 @@ impl Link {
         }
     }
 
+    pub(super) fn is_paced(&self) -> bool {
+        self.is_paced.load(Ordering::SeqCst)
+    }
+
     fn unhandled_max(&self) -> usize {
-        if self.is_paced.load(Ordering::SeqCst) { 0 } else { UNHANDLED_MAX }
+        if self.is_paced() { 0 } else { UNHANDLED_MAX }
     }
 
     /// Notes that the member handles this many bytes.

@@ -250,7 +250,8 @@ impl Task {
     /// Reads once. No bytes mean that the other side sends no more.
     fn read(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<Bytes>> {
         SCRATCH.with_borrow_mut(|scratch| {
-            let mut buffer = ReadBuf::new(scratch);
+            let size = if self.link.is_paced() { PACED_SIZE } else { SCRATCH_SIZE };
+            let mut buffer = ReadBuf::new(&mut scratch[..size]);
             ready!(Pin::new(&mut self.reader).poll_read(cx, &mut buffer))?;
             if !self.link.socket().is_encrypted() {
                 return Poll::Ready(Ok(Bytes::copy_from_slice(buffer.filled())));
@@ -355,6 +356,8 @@ impl Drop for Task {
 
 /// Bytes of one read: a burst of proposals, or as much of a snapshot as a socket's buffer holds.
 const SCRATCH_SIZE: usize = 128 << 10;
+/// The same on a paced link. A token may wait while the member builds that much of a tree.
+const PACED_SIZE: usize = 16 << 10;
 /// Bytes of a source's piece. While it is made, the tree is locked for reading.
 pub(super) const CHUNK_SIZE_MAX: usize = 96 << 10;
 /// Reads or writes before other tasks and the member get their turn.
