@@ -167,8 +167,10 @@ fn command(words: &str) -> String {
 
 /// Whether the tests pass. It is an error if the mutant does not build, or if no test runs.
 fn survives(copy: &Path, command: &str) -> Result<bool> {
+    // The time of the build must not count, or a slow one would pass for a mutant that loops.
+    let build = command.replacen("--max-fail 1:immediate", "--no-run", 1);
     let status = Command::new("sh")
-        .args(["-c", &format!("timeout {SECONDS_MAX} {command}")])
+        .args(["-c", &format!("{build} && timeout {SECONDS_MAX} {command}")])
         .current_dir(copy)
         .env("CARGO_TARGET_DIR", copy.with_file_name("build"))
         .env("CARGO_INCREMENTAL", "1")
