@@ -3,6 +3,7 @@
 //! All numbers are big-endian; an index is not among them, it is the place of the bytes in their
 //! journal. Documented in `docs/journal.md`.
 
+use crate::items::Items;
 use crate::record::{Base, Slot, SlotKind};
 use base::Zxid;
 use bytes::Bytes;
@@ -18,6 +19,7 @@ impl Slot {
             SlotKind::Empty => 0,
             SlotKind::Item => 1,
             SlotKind::Control => 2,
+            SlotKind::Items => 3,
         });
         out.extend_from_slice(&self.body);
     }
@@ -28,14 +30,16 @@ impl Slot {
         let (period, rest) = bytes.split_first_chunk()?;
         let (at, rest) = rest.split_first_chunk()?;
         let (kind, body) = rest.split_first()?;
+        let body = Bytes::copy_from_slice(body);
         let kind = match kind {
             0 => SlotKind::Empty,
             1 => SlotKind::Item,
             2 => SlotKind::Control,
+            3 if Items::read(body.clone()).is_some() => SlotKind::Items,
             _ => return None,
         };
         let (period, at) = (u64::from_be_bytes(*period), Zxid(i64::from_be_bytes(*at)));
-        Some(Slot { index, period, at, kind, body: Bytes::copy_from_slice(body) })
+        Some(Slot { index, period, at, kind, body })
     }
 }
 
@@ -95,7 +99,7 @@ mod tests {
     #[test]
     fn slots_come_out_as_they_went_in() {
         let kinds = [(SlotKind::Empty, ""), (SlotKind::Item, "item"), (SlotKind::Control, "c")];
-        for (kind, body) in kinds {
+        for (kind, body) in kinds.into_iter().chain([(SlotKind::Items, "\0\0\0\x01\0\0\0\x01a")]) {
             let (at, body) = (Zxid(0x3_0000_0005), Bytes::from_static(body.as_bytes()));
             let slot = Slot { index: 7, period: 5, at, kind, body };
             let mut bytes = b"what was there".to_vec();
@@ -103,7 +107,8 @@ mod tests {
             assert_eq!(Slot::decode(7, &bytes), Some(slot));
             assert_eq!(Slot::decode(7, &bytes[..16]), None);
         }
-        assert_eq!(Slot::decode(7, &[[0; 16].as_slice(), &[3]].concat()), None, "no such kind");
+        assert_eq!(Slot::decode(7, &[[0; 16].as_slice(), &[4]].concat()), None, "no such kind");
+        assert_eq!(Slot::decode(7, &[[0; 16].as_slice(), &[3]].concat()), None, "no items");
     }
 
     #[test]

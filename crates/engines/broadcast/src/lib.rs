@@ -13,6 +13,7 @@ mod capabilities;
 mod codec;
 mod contract;
 mod inbound;
+mod items;
 mod record;
 mod solo;
 mod truths;
@@ -22,6 +23,7 @@ pub use capabilities::{Capabilities, EngineKind, Store};
 pub use codec::ANNOUNCED;
 pub use contract::{Addresses, Channel, Context, Input, Item, LinkId, Output, Proposal};
 pub use inbound::Inbound;
+pub use items::{Entries, Items};
 pub use record::{Base, Log, Record, Slot, SlotKind};
 pub use solo::Solo;
 #[allow(deprecated)]

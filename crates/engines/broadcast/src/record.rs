@@ -5,6 +5,7 @@
 //! one order of durability.
 
 use crate::contract::Item;
+use crate::items::Entries;
 use base::Zxid;
 use bytes::Bytes;
 use std::collections::BTreeMap;
@@ -54,18 +55,18 @@ pub enum Record {
 }
 
 impl Record {
-    /// The entry of the total order that it logs, if it logs one.
+    /// The entries of the total order that it logs.
     #[must_use]
-    pub const fn entry(&self) -> Option<(Zxid, &Item)> {
+    pub fn entries(&self) -> Entries<'_> {
         match self {
-            Record::Entry { at, item } => Some((*at, item)),
-            Record::Slot(slot) => slot.entry(),
+            Record::Entry { at, item } => Entries::of_item(item, *at),
+            Record::Slot(slot) => slot.entries(),
             Record::Truncate { .. }
             | Record::Register { .. }
             | Record::Text { .. }
             | Record::Cut { .. }
             | Record::Base(_)
-            | Record::Announced(_) => None,
+            | Record::Announced(_) => Entries::default(),
         }
     }
 }
@@ -82,17 +83,19 @@ pub struct Slot {
     pub at: Zxid,
     /// What it holds.
     pub kind: SlotKind,
-    /// The item, or the engine's own bytes.
+    /// The item, the items, or the engine's own bytes.
     pub body: Bytes,
 }
 
 impl Slot {
-    /// The entry of the total order that it holds, if it holds one.
+    /// The entries of the total order that it holds.
     #[must_use]
-    pub const fn entry(&self) -> Option<(Zxid, &Item)> {
+    #[inline]
+    pub fn entries(&self) -> Entries<'_> {
         match self.kind {
-            SlotKind::Item => Some((self.at, &self.body)),
-            SlotKind::Empty | SlotKind::Control => None,
+            SlotKind::Item => Entries::of_item(&self.body, self.at),
+            SlotKind::Items => Entries::of_items(&self.body, self.at),
+            SlotKind::Empty | SlotKind::Control => Entries::default(),
         }
     }
 }
@@ -106,6 +109,8 @@ pub enum SlotKind {
     Item,
     /// Something of the engine's own, that takes no position.
     Control,
+    /// Consecutive entries of the total order, as [`Items`](crate::Items).
+    Items,
 }
 
 /// Where an engine's own log begins. It is in force as soon as the durable state is at its position or

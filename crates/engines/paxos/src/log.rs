@@ -147,7 +147,7 @@ impl Log {
         let run = match slot.kind {
             SlotKind::Empty => Run::of(Ballot::ZERO, 1, [] as [Value; 0]),
             SlotKind::Control => Run::read(&slot.body).map_err(bad)?,
-            SlotKind::Item => return Err(bad("it holds no votes")),
+            SlotKind::Item | SlotKind::Items => return Err(bad("it holds no votes")),
         };
         if run.first > self.last() + 1 && !run.is_empty() {
             return Err(bad("it leaves a gap in the log"));

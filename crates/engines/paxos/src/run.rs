@@ -171,7 +171,7 @@ impl Spot {
 }
 
 /// Calls `take` with the zxid and the bytes of each item in a record of votes, void ones too.
-pub fn each_item(record: &Bytes, take: &mut dyn FnMut(Zxid, &Item)) {
+pub fn each_item(record: &Bytes, take: &mut dyn FnMut(Zxid, &[u8])) {
     // The engine has written the record itself.
     for (_, value) in Run::read(record).iter().flat_map(Run::values) {
         if let Payload::Item(item) = &value.payload {

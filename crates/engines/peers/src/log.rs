@@ -28,8 +28,8 @@ use crate::limits::Limits;
 use crate::marks::Marks;
 use crate::persisted::Persisted;
 use crate::retention::Retention;
-use base::Zxid;
-use broadcast::{Base, Output, Record, Slot};
+use base::{Lsn, Zxid};
+use broadcast::{Base, Context, Items, Output, Record, Slot};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -53,6 +53,8 @@ pub struct Log {
     delivered: u64,
     /// Bytes of the entries in memory that are delivered. They stay for followers that are behind.
     delivered_bytes: usize,
+    /// How many those are, with each item of an entry counted.
+    delivered_weight: u64,
     /// Bytes of the entries that are not committed, which a leader bounds.
     uncommitted_bytes: usize,
     /// Every configuration since the beginning of the log on the disk, by the entry that brought
@@ -140,6 +142,7 @@ impl Log {
             committed: index,
             delivered: index,
             delivered_bytes: 0,
+            delivered_weight: 0,
             uncommitted_bytes: 0,
             configurations: [(index, Arc::new(configuration))].into(),
             disk_base: index,
@@ -164,7 +167,9 @@ impl Log {
         if applied > at && held < log.entries.len() {
             let held = index + held as u64 + 1;
             log.commit(held);
-            log.deliver_silently(held);
+            // A state may end among the items of an entry. That one is delivered again, and the
+            // service passes over what it has.
+            log.deliver_silently(held - u64::from(log.at(held) > applied));
         }
         Ok(log)
     }
@@ -300,7 +305,7 @@ impl Log {
     fn push(&mut self, entry: Entry) {
         let index = self.last_index() + 1;
         match &entry.payload {
-            Payload::NoOp => {}
+            Payload::NoOp | Payload::Items(_) => {}
             Payload::Item(item) => {
                 let (_, now) = self.configuration();
                 // Proposers refuse a change while one is under way.
@@ -348,9 +353,14 @@ impl Log {
         for entry in self.entries.range_mut(due) {
             let context = entry.context.take();
             self.delivered_bytes += entry.payload.len();
-            if let Payload::Item(item) = &entry.payload {
-                let (at, item, after) = (entry.at, item.clone(), entry.lsn);
-                out.push(Output::Deliver { at, context, item, after });
+            self.delivered_weight += entry.payload.weight();
+            let (at, after) = (entry.at, entry.lsn);
+            match &entry.payload {
+                Payload::Item(item) => {
+                    out.push(Output::Deliver { at, context, item: item.clone(), after });
+                }
+                Payload::Items(items) => deliver_each(items, at, context, after, out),
+                Payload::NoOp | Payload::Configuration(_) => {}
             }
         }
         self.trim(journal);
@@ -360,7 +370,9 @@ impl Log {
         while self.delivered < upto {
             self.delivered += 1;
             let entry = self.entry(self.delivered).expect("it was counted");
-            self.delivered_bytes += entry.payload.len();
+            let (bytes, weight) = (entry.payload.len(), entry.payload.weight());
+            self.delivered_bytes += bytes;
+            self.delivered_weight += weight;
         }
     }
 
@@ -373,11 +385,13 @@ impl Log {
 
     /// Drops delivered entries from memory beyond the limits of [`crate::Limits`].
     fn trim(&mut self, journal: &Persisted) {
-        while let Some(rest) = self.delivered.checked_sub(self.base.index + 1)
+        while let Some(first) = self.entries.front().filter(|_| self.delivered > self.base.index)
+            && let rest = self.delivered_weight - first.payload.weight()
             && self.retention.lets_go(self.base.index + 1, rest, self.delivered_bytes)
             && let Some(entry) = self.entries.pop_front_if(|entry| entry.lsn <= journal.durable)
         {
             self.delivered_bytes -= entry.payload.len();
+            self.delivered_weight = rest;
             self.base = Mark { index: self.base.index + 1, term: entry.term, at: entry.at };
             let last = self.marks.last().map_or(self.disk_base, |mark| mark.index);
             if self.base.index >= last + MARK_EVERY.min(self.retention.entries as u64 + 1) {
@@ -438,8 +452,22 @@ impl Log {
         self.entries.clear();
         self.marks.clear();
         (self.committed, self.delivered, self.disk_base) = (index, index, index);
-        (self.delivered_bytes, self.uncommitted_bytes) = (0, 0);
+        (self.delivered_bytes, self.delivered_weight, self.uncommitted_bytes) = (0, 0, 0);
         self.configurations = [(index, configuration)].into();
+    }
+}
+
+fn deliver_each(
+    items: &Items,
+    last: Zxid,
+    first: Option<Context>,
+    after: Lsn,
+    out: &mut Vec<Output>,
+) {
+    out.reserve(items.count() as usize);
+    for (number, (at, item)) in (0..).zip(items.ending_at(last)) {
+        let context = first.map(|first| Context(first.0 + number));
+        out.push(Output::Deliver { at, context, item: items.bytes().slice_ref(item), after });
     }
 }
 

@@ -348,6 +348,7 @@ fn take(core: &mut Core, index: u64, entry: Entry, out: &mut Vec<Output>) -> Res
     let (term, at) = (core.log.last_term(), core.log.last_at());
     let follows = match entry.payload {
         Payload::Item(_) => entry.at > at,
+        Payload::Items(_) => false, // no leader writes them, and released members could not read them
         Payload::NoOp | Payload::Configuration(_) => entry.at == at,
     };
     if !follows || entry.term < term || entry.term > core.term {

@@ -143,6 +143,7 @@ pub(crate) fn put_append<'e>(
         match &entry.payload {
             Payload::NoOp => out.put_u32_le(0),
             Payload::Item(item) => put_bytes(out, item),
+            Payload::Items(items) => put_bytes(out, items.bytes()),
             Payload::Configuration(configuration) => {
                 let mut bytes = Vec::new();
                 configuration.encode(&mut bytes);

@@ -29,6 +29,7 @@ mod frames;
 mod links;
 mod message;
 mod placing;
+mod proposing;
 mod reads;
 mod state;
 mod status;
@@ -47,7 +48,7 @@ use crate::contract::{self, Event};
 use crate::{Ring, RingId, config as ring_config};
 use base::{Lsn, Machine, NodeId, Rng, Time, Timers, Zxid};
 use broadcast::{
-    Addresses, Context, Decision, Engine, Input, Item, Output, Proposal, Record, Refusal, View,
+    Addresses, Context, Decision, Engine, Input, Items, Output, Proposal, Record, Refusal, View,
 };
 use bytes::Bytes;
 use epochs::Phase;
@@ -85,8 +86,9 @@ pub struct Replica {
     round: u16,
     /// What the ring has delivered, and the disk and the others do not have yet.
     placing: Placing,
-    /// What this member has proposed in the last epoch, and has not in its log, with the service's marks.
-    proposed: VecDeque<(Context, Item)>,
+    /// What this member has proposed in the last epoch, and has not in its log, with the service's mark
+    /// of the first item of each entry.
+    proposed: VecDeque<(Context, Items)>,
     reads: Reads,
     fetching: Option<Fetching>,
     /// The last members that are known to be decided, with a place in the log where they are in force.
@@ -159,9 +161,9 @@ impl Replica {
             stores: true,
             carries_over: false,
             timing: config.timing,
-            // An item shares its message with the small ones before it.
+            // With room for what stands around the largest item.
             limits: ring_config::Limits {
-                message: config.limits.frame_size_max + 2 * BATCH,
+                message: config.limits.frame_size_max + proposing::BATCH,
                 ..config.sizes
             },
         };
@@ -226,32 +228,6 @@ impl Replica {
     fn submit(&mut self, now: Time, message: Bytes) {
         let input = contract::Input::Submitted(vec![(message, crate::Guarantee::Safe)]);
         self.ring.handle(now, input, &mut self.told);
-    }
-
-    /// Proposes what the service wants. Without an epoch it is void, and the service proposes it again
-    /// in the next one.
-    fn propose(&mut self, now: Time, proposals: Vec<Proposal>) {
-        let Phase::Primary(epoch) = &self.phase else { return };
-        let epoch = epoch.number;
-        let mut messages = Vec::new();
-        let mut out = Vec::new();
-        let count = proposals.len();
-        for Proposal { context, item, .. } in proposals {
-            if out.is_empty() {
-                out.reserve((count * item.len()).min(BATCH) + item.len());
-                frames::begin_proposed(&mut out, epoch);
-            }
-            peers::frames::put_bytes(&mut out, &item);
-            self.proposed.push_back((context, item));
-            // Small ones share a message; a large one must not be copied again when that grows.
-            if out.len() >= BATCH {
-                messages.push((std::mem::take(&mut out).into(), crate::Guarantee::Safe));
-            }
-        }
-        if !out.is_empty() {
-            messages.push((out.into(), crate::Guarantee::Safe));
-        }
-        self.ring.handle(now, contract::Input::Submitted(messages), &mut self.told);
     }
 
     /// Does what the ring says, and what follows from that, until it has nothing more to say.
@@ -367,7 +343,7 @@ impl Machine for Replica {
         }
         match input {
             Input::TimerExpired => self.expired(now, out),
-            Input::Proposed(proposals) => self.propose(now, proposals),
+            Input::Proposed(proposals) => self.propose(now, &proposals),
             Input::ReadRequested { context, .. } => self.read(now, context),
             Input::Heartbeat { link, letter } => {
                 self.links.send(link, &Letter::Touch { letter }, Lsn::ZERO, out);
@@ -425,7 +401,5 @@ fn note(event: &Event, out: &mut Vec<Output>) {
     }
 }
 
-/// Items share a message of the ring until it has so many bytes.
-const BATCH: usize = 8 << 10;
 /// How long to wait before a port is tried again.
 const LISTEN_RETRY: Duration = Duration::from_secs(1);

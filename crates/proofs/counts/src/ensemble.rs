@@ -1,5 +1,5 @@
-//! The engines of three members, which decide the proposals of their leader. Links deliver at once,
-//! and so do disks.
+//! The engines of three members, which decide proposals: those of their leader, or over Totem those
+//! of each member in turn. Links deliver at once, and so do disks.
 //!
 //! Only the engines are counted, all three together: no tree, no journal, no socket.
 
@@ -11,6 +11,7 @@ use broadcast::{Channel, Context, Engine, Input, Item, LinkId, Output, Proposal,
 use bytes::Bytes;
 use raft::Raft;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use totem::replica::{self, Replica};
 use wire::quorum::{Membership, Rules};
 use zab::Zab;
 
@@ -18,6 +19,8 @@ pub(crate) const BENCHMARKS: &[Benchmark] = &[
     Benchmark { name: "zab-broadcast", operations: COUNT, set_up: || broadcasting(zab, ROUND) },
     Benchmark { name: "raft-broadcast", operations: COUNT, set_up: || broadcasting(raft, ROUND) },
     Benchmark { name: "raft-single", operations: COUNT, set_up: || broadcasting(raft, 1) },
+    Benchmark { name: "totem-broadcast", operations: COUNT, set_up: || broadcasting(totem, ROUND) },
+    Benchmark { name: "totem-single", operations: COUNT, set_up: || broadcasting(totem, 1) },
 ];
 
 const COUNT: usize = 1000;
@@ -67,11 +70,20 @@ fn zab(me: NodeId, now: Time, out: &mut Vec<Output>) -> Zab {
 }
 
 fn raft(me: NodeId, now: Time, out: &mut Vec<Output>) -> Raft {
-    let members = IDS.map(|id| (NodeId(id), [format!("m{id}:2888")].into()));
-    let members = raft::Configuration::new(members, []).expect("three voters");
-    let config = raft::Config::new(me, 1, members);
+    let config = raft::Config::new(me, 1, voters());
     let engine = Raft::recover(config, raft::Durable::default(), Rng::new(me.0), now, out);
     engine.expect("an empty disk is a good one")
+}
+
+fn totem(me: NodeId, now: Time, out: &mut Vec<Output>) -> Replica {
+    let (config, durable) = (replica::Config::new(me, 1, voters()), replica::Durable::default());
+    let engine = Replica::recover(config, durable, BTreeMap::new(), Rng::new(me.0), now, out);
+    engine.expect("an empty disk is a good one")
+}
+
+fn voters() -> raft::Configuration {
+    let members = IDS.map(|id| (NodeId(id), [format!("m{id}:2888")].into()));
+    raft::Configuration::new(members, []).expect("three voters")
 }
 
 impl<E: Engine> Ensemble<E> {
@@ -202,18 +214,18 @@ impl<E> Member<E> {
     }
 }
 
-/// Rounds of proposals at the leader.
+/// Rounds of proposals, each with the primary that makes it.
 struct Broadcasting<E> {
     ensemble: Ensemble<E>,
-    leader: u64,
-    rounds: Vec<Vec<Proposal>>,
+    rounds: Vec<(u64, Vec<Proposal>)>,
 }
 
 /// Rounds of `together` proposals each.
 fn broadcasting<E: Engine + 'static>(start: Start<E>, together: usize) -> Box<dyn Batch> {
     let mut ensemble = Ensemble::established(start);
-    let mut leaders = ensemble.members.iter().filter_map(|(id, m)| Some((*id, m.leads_from?)));
-    let (leader, mut at) = leaders.next_back().expect("one leads");
+    let primaries = ensemble.members.iter().filter_map(|(id, m)| Some((*id, m.leads_from?)));
+    let (primaries, ends): (Vec<u64>, Vec<Zxid>) = primaries.unzip();
+    let (mut turns, mut at) = (primaries.into_iter().cycle(), ends[0]);
     let mut round = || {
         let items = Item::from(DATA.repeat(together)); // one buffer, as a primary's batch is
         let next = |number| {
@@ -221,23 +233,23 @@ fn broadcasting<E: Engine + 'static>(start: Start<E>, together: usize) -> Box<dy
             let item = items.slice(number * DATA.len()..(number + 1) * DATA.len());
             Proposal { context: Context(0), at, item }
         };
-        (0..together).map(next).collect()
+        (turns.next().expect("one leads"), (0..together).map(next).collect())
     };
-    let first = round();
+    let (primary, first) = round();
     let rounds = (0..COUNT / together).map(|_| round()).collect();
-    ensemble.events.push_back((leader, Input::Proposed(first)));
+    ensemble.events.push_back((primary, Input::Proposed(first)));
     ensemble.flow(); // buffers have their size
     ensemble.members.values_mut().for_each(|member| member.delivered = 0);
-    Box::new(Broadcasting { ensemble, leader, rounds })
+    Box::new(Broadcasting { ensemble, rounds })
 }
 
 impl<E: Engine> Batch for Broadcasting<E> {
     fn run(&mut self) -> usize {
-        for round in self.rounds.drain(..) {
-            self.ensemble.events.push_back((self.leader, Input::Proposed(round)));
+        for (primary, round) in self.rounds.drain(..) {
+            self.ensemble.events.push_back((primary, Input::Proposed(round)));
             self.ensemble.flow();
         }
-        self.ensemble.members[&self.leader].delivered
+        self.ensemble.members[&IDS[0]].delivered
     }
 
     fn check(&mut self) {

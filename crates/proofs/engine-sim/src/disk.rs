@@ -95,15 +95,15 @@ impl Image {
                 self.texts.remove(name);
             }
             Record::Slot(slot) => {
-                if let Some((at, item)) = slot.entry() {
+                for (at, item) in slot.entries() {
                     let chain = self.tip().1.then(at, hash_bytes(item));
-                    self.entries.push_back(Logged { at, item: item.clone(), chain });
+                    self.entries.push_back(Logged { at, item: slot.body.slice_ref(item), chain });
                 }
                 self.slots.push_back(slot.clone());
             }
             Record::Cut { from } => {
                 while let Some(slot) = self.slots.pop_back_if(|slot| slot.index >= *from) {
-                    if slot.entry().is_some() {
+                    for _ in slot.entries() {
                         self.entries.pop_back();
                     }
                 }

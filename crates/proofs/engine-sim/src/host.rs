@@ -12,7 +12,7 @@ use crate::service::{Notice, Service};
 use crate::subject::Subject;
 use crate::transfer::Fetch;
 use base::{Lsn, Machine, NodeId, Rng, Time, Zxid};
-use broadcast::{Addresses, Channel, Input, LinkId, Output, Record, View};
+use broadcast::{Addresses, Channel, Input, LinkId, Order, Output, Record, View};
 use bytes::Bytes;
 use std::collections::{BTreeMap, VecDeque};
 
@@ -110,6 +110,8 @@ pub(crate) struct Host<E> {
     pub(crate) links: BTreeMap<LinkId, Link>,
     pub(crate) service: Service,
     pub(crate) silent: bool,
+    /// Whether the engine is just learning that its disk has failed.
+    is_failing: bool,
     /// The power goes off after this many more outputs.
     pub(crate) fuse: Option<u32>,
     pub(crate) inputs: VecDeque<Input>,
@@ -134,6 +136,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
             links: BTreeMap::new(),
             service: Service::new(usize::MAX),
             silent: false,
+            is_failing: false,
             fuse: None,
             inputs: VecDeque::new(),
             out: Vec::new(),
@@ -211,9 +214,8 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         if let Some(lines) = &mut scene.lines {
             lines.push(format!("<- {}", show_input(&input)));
         }
-        if let Input::DiskFailed { .. } = input {
-            self.silent = true;
-        }
+        self.is_failing = matches!(input, Input::DiskFailed { .. });
+        self.silent |= self.is_failing;
         let Some(engine) = &mut self.engine else { return Ok(()) };
         let mut out = std::mem::take(&mut self.out);
         engine.handle(now, input, &mut out);
@@ -250,7 +252,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         match output {
             Output::Persist { lsn, record } => return self.persist(lsn, record, scene),
             Output::Send { link, frame, after } => {
-                if self.silent {
+                if self.silent && !(S::SAYS_FAREWELL && self.is_failing) {
                     let what = format!("node {} sends after its disk has failed", self.node.0);
                     return violated("a member with a failed disk is silent", what);
                 }
@@ -290,7 +292,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
             | Output::Forwarded { .. }
             | Output::Answered { .. }
             | Output::HeartbeatHeard { .. }
-            | Output::ResetTo { .. } => self.service.queue(output, self.disk.appended),
+            | Output::ResetTo { .. } => self.service.queue(output, self.disk.appended, S::ORDER),
         }
         Ok(())
     }
@@ -309,13 +311,14 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
             let evidence = format!("node {}: {lsn:?} after {:?}", self.node.0, self.disk.appended);
             return violated("an lsn is never used twice", evidence);
         }
-        if let Some((at, item)) = record.entry() {
+        let mut chain = self.disk.live.tip().1;
+        for (at, item) in record.entries() {
             if self.links.values().any(|link| link.fetch.is_some()) {
                 let evidence = format!("node {}: {at} while a state is fetched", self.node.0);
                 return violated("nothing is logged while a state is fetched", evidence);
             }
-            let chain = scene.judge.entered(self.node, self.disk.live.tip().1, at, item)?;
-            if let Some(members) = scene.subject.change(item) {
+            chain = scene.judge.entered(self.node, chain, at, item)?;
+            if let Some(members) = scene.subject.change(&Bytes::copy_from_slice(item)) {
                 scene.judge.changes(chain, &members);
             }
         }
@@ -332,7 +335,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         let same = self.disk.append(lsn, record);
         match slot {
             Some(_) if S::VOTES_BY_SLOT => self.judge_votes(same, scene),
-            Some(slot) if S::RANKED_BY_LOG => {
+            Some(slot) if S::RANKED_BY_LOG || S::ORDER == Order::Requests => {
                 scene.judge.slot(self.node, slot, self.disk.live.tip().1)
             }
             Some(_) | None => Ok(()),

@@ -84,6 +84,8 @@ pub(crate) struct Judge {
     pub(super) order: Vec<Chain>,
     pub(crate) holdings: Vec<Holding>,
     established: BTreeMap<i64, NodeId>,
+    /// Over an order of requests: where each one was delivered, or `None` if it is void.
+    requests: BTreeMap<u64, Option<Zxid>>,
     /// Voters whose disk was wiped, and that have no state since. They have no vote.
     pub(crate) lost: Vec<bool>,
 }
@@ -111,6 +113,7 @@ impl Judge {
             order: Vec::new(),
             holdings: vec![Holding::default(); members],
             established: BTreeMap::new(),
+            requests: BTreeMap::new(),
             lost: vec![false; members],
         }
     }
@@ -136,7 +139,7 @@ impl Judge {
         by: NodeId,
         before: Chain,
         at: Zxid,
-        item: &Item,
+        item: &[u8],
     ) -> Result<Chain, Violation> {
         let item = hash_bytes(item);
         let chain = before.then(at, item);
@@ -326,6 +329,17 @@ impl Judge {
         let (decided, has) = (self.describe(self.order[owed - 1]), self.describe(log));
         let evidence = format!("node {} is primary with {has}, decided is {decided}", by.0);
         violated("a primary has all that was decided before", evidence)
+    }
+
+    /// A member has delivered a request at this position, or was told that it is void. All must learn
+    /// the same.
+    pub(crate) fn settled(&mut self, id: u64, at: Option<Zxid>) -> Step {
+        let known = *self.requests.entry(id).or_insert(at);
+        if known == at {
+            return Ok(());
+        }
+        let evidence = format!("request {id} was at {known:?}, and now is at {at:?}");
+        violated("a request is delivered once, or void everywhere", evidence)
     }
 
     /// A period has at most one established leader.

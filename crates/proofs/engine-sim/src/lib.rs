@@ -45,6 +45,7 @@ pub use quorums::Quorums;
 pub use report::{Counts, Report};
 pub use subject::paxos::PaxosSubject;
 pub use subject::raft::RaftSubject;
+pub use subject::totem::TotemSubject;
 pub use subject::zab::{ZabSubject, draw_limits, membership, settles_within};
 pub use subject::{Changes, Claim, Letter, Observation, Registers, Setup, Subject};
 pub use votes::{Counted, Votes, ballot};

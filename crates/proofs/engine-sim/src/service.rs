@@ -4,6 +4,9 @@
 //! promises: one outcome for each proposal, the order of a primary, reads that see what was
 //! decided.
 
+mod messages;
+mod requests;
+
 use crate::change::Members;
 use crate::host::{Effect, Host, Scene};
 use crate::judge::{Step, violated};
@@ -11,9 +14,8 @@ use crate::payload;
 use crate::subject::{Letter, Subject};
 use base::{Lsn, Machine, Zxid};
 use broadcast::{
-    Context, Decision, Input, Item, LinkId, Output, Proposal, ReadLevel, Refusal, View,
+    Context, Decision, Input, Item, LinkId, Order, Output, Proposal, ReadLevel, Refusal, View,
 };
-use bytes::Bytes;
 use std::collections::{BTreeMap, VecDeque};
 use world::hash::hash_bytes;
 
@@ -105,9 +107,11 @@ impl Service {
         }
     }
 
-    pub(crate) fn queue(&mut self, output: Output, mark: Lsn) {
-        // A host must stop proposing now, even if the service has yet to handle earlier outputs.
-        if matches!(output, Output::View(View::WithoutQuorum | View::Silent))
+    pub(crate) fn queue(&mut self, output: Output, mark: Lsn, order: Order) {
+        // A host must stop proposing now, even if the service has yet to handle earlier outputs. Over an
+        // order of requests each view says what is void, and later proposals must not seem to be.
+        if let Output::View(view) = output
+            && (matches!(view, View::WithoutQuorum | View::Silent) || order == Order::Requests)
             && let Some(proposer) = &mut self.proposer
         {
             proposer.refused = true;
@@ -210,11 +214,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
                 Ok(())
             }
             Output::Answered { letter } => self.answered(&letter, scene),
-            // A follower adds the heartbeats of the observers behind it to its own.
-            Output::HeartbeatHeard { letter, .. } => match scene.subject.body(&letter) {
-                Some(body) if is_made_of(&body, HEARTBEAT) => Ok(()),
-                other => violated("messages arrive as they were sent", format!("{other:?}")),
-            },
+            Output::HeartbeatHeard { letter, .. } => messages::heard(scene.subject, &letter),
             Output::ResetTo { at } => {
                 self.service.busy = Some(Busy::Reset { at });
                 scene.effects.push(Effect::Reset);
@@ -252,10 +252,16 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
             let evidence = format!("node {node}: {at} after {}", self.state.last);
             return violated("what is delivered never shrinks", evidence);
         }
-        self.match_context(at, context)?;
         let contents = scene.subject.contents(item).and_then(|body| payload::read(&body));
+        match S::ORDER {
+            Order::Transactions => self.match_context(at, context)?,
+            Order::Requests => {
+                self.match_request(at, context, contents.map(|(id, _)| id), scene)?
+            }
+        }
         if let Some((_, before)) = contents
             && before != self.state.work
+            && S::ORDER == Order::Transactions
         {
             let evidence = format!(
                 "node {node} delivers {at}, made behind {before}, behind {}",
@@ -299,10 +305,14 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
     }
 
     fn viewed<S: Subject<Engine = E>>(&mut self, view: View, scene: &mut Scene<'_, S>) -> Step {
+        if S::ORDER == Order::Requests && matches!(view, View::Primary { .. }) {
+            self.void_requests(scene)?;
+        }
         self.service.lapse();
         self.roles += u64::from(view != View::WithoutQuorum);
         let (node, log) = (self.node, self.disk.live.tip().1);
         match view {
+            View::Primary { last } if S::ORDER == Order::Requests => self.take_part(last, scene)?,
             View::Primary { last } => {
                 scene.judge.primary(node, log, last)?;
                 if self.state.chain != log {
@@ -417,69 +427,6 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
             !done
         });
     }
-
-    /// Handles a replica's request for a read or an entry. The latter is answered at once.
-    fn forwarded<S: Subject<Engine = E>>(
-        &mut self,
-        from: LinkId,
-        letter: &Bytes,
-        scene: &mut Scene<'_, S>,
-    ) {
-        let Some(body) = scene.subject.body(letter) else { return };
-        let Some(id) = payload::word(&body, 0) else { return };
-        if let Some(linearizable) = body.get(8) {
-            self.service.asked.insert(id, from);
-            let level = match linearizable {
-                0 => ReadLevel::Proposed,
-                _ => ReadLevel::Linearizable,
-            };
-            self.inputs.push_back(Input::ReadRequested { context: Context(id), level });
-            return;
-        }
-        if let Some(input) = self.service.propose(scene.subject, &[id]) {
-            self.inputs.push_back(input);
-        }
-        let seen = Bytes::copy_from_slice(&self.state.last.0.to_be_bytes());
-        let letter = scene.subject.letter(Letter::Answer, seen);
-        self.inputs.push_back(Input::Answer { to: from, letter });
-    }
-
-    /// Handles an answer of the primary's service, which must keep its order among the deliveries.
-    fn answered<S: Subject<Engine = E>>(
-        &mut self,
-        letter: &Bytes,
-        scene: &mut Scene<'_, S>,
-    ) -> Step {
-        let body = scene.subject.body(letter).unwrap_or_default();
-        let Some(seen) = payload::word(&body, 0) else {
-            return violated("messages arrive as they were sent", format!("{letter:?}"));
-        };
-        let seen = Zxid(seen as i64);
-        if let Some(id) = payload::word(&body, 8) {
-            let is_open = self.service.reads.contains_key(&id);
-            return if is_open { self.ready(Context(id), seen, scene) } else { Ok(()) };
-        }
-        if seen <= self.state.last {
-            return Ok(());
-        }
-        let (node, has) = (self.node.0, self.state.last);
-        let evidence = format!("node {node} has {has}, the primary wrote behind {seen}");
-        violated("messages keep their order among the deliveries", evidence)
-    }
-
-    pub(crate) fn heartbeat<S: Subject<Engine = E>>(
-        &mut self,
-        link: LinkId,
-        scene: &mut Scene<'_, S>,
-    ) {
-        let letter = scene.subject.letter(Letter::Heartbeat, Bytes::from_static(&HEARTBEAT[..]));
-        self.inputs.push_back(Input::Heartbeat { link, letter });
-    }
-}
-
-/// Whether the body consists of one or more copies of `one`.
-fn is_made_of(body: &[u8], one: &[u8]) -> bool {
-    !body.is_empty() && body.chunks(one.len()).all(|chunk| chunk == one)
 }
 
 /// Makes the next proposal of a primary, with the number of the request and `more` as its content.
@@ -495,6 +442,3 @@ fn proposal<S: Subject>(
     outstanding.insert(id, Asked { at, before });
     Proposal { context: Context(id), at, item: subject.item(at, bytes.into()) }
 }
-
-/// The content of every heartbeat.
-const HEARTBEAT: &[u8; 24] = b"a sign of life, at last.";

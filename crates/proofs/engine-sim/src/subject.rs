@@ -2,13 +2,14 @@
 
 pub(crate) mod paxos;
 pub(crate) mod raft;
+pub(crate) mod totem;
 pub(crate) mod zab;
 
 use crate::change::Members;
 use crate::disk::Durable;
 use crate::options::Fault;
 use base::{NodeId, Rng, Time, Zxid};
-use broadcast::{Channel, Engine, Item, Output};
+use broadcast::{Channel, Engine, Item, Order, Output};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -117,6 +118,12 @@ pub trait Subject: Clone + Send + Sync + 'static {
     /// Whether a zxid belongs to one entry for ever, even if that entry is never delivered. The
     /// judge then checks that no zxid is used twice.
     const UNIQUE_PLACES: bool;
+
+    /// What the engine puts into its order, and so which of the contract's promises are checked.
+    const ORDER: Order = Order::Transactions;
+
+    /// Whether a member whose disk fails tells the others that it leaves, before it falls silent.
+    const SAYS_FAREWELL: bool = false;
 
     /// The smallest number of voters with which the engine works.
     const VOTERS_MIN: u64 = 1;

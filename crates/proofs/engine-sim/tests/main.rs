@@ -9,8 +9,8 @@ mod history;
 mod quorums;
 
 use engine_sim::{
-    Bounds, Counts, Explored, PaxosSubject, RaftSubject, Report, Setup, Subject, ZabSubject,
-    explore, outage, replay, run_drawn, run_seed,
+    Bounds, Counts, Explored, PaxosSubject, RaftSubject, Report, Setup, Subject, TotemSubject,
+    ZabSubject, explore, outage, replay, run_drawn, run_seed,
 };
 use fixed::{Fixed, Flaw};
 use std::hash::Hash;
@@ -58,6 +58,17 @@ fn fixed_seeds_of_raft_pass() {
     }
     assert!(counts.decided > 10_000 && counts.crashes > 1000 && counts.transfers > 100, "{counts}");
     assert!(counts.changes > 50 && counts.reads > 1000 && counts.wiped_voters > 50, "{counts}");
+}
+
+#[test]
+fn fixed_seeds_of_totem_pass() {
+    let campaign = Campaign { from: 0, seeds: 40, threads: 2, twice: 20, failures_max: 1 };
+    let (counts, failed) = campaign.run(run_seed::<TotemSubject>);
+    if let Some(report) = failed.first() {
+        panic!("{}", replay::<TotemSubject>(report.seed, None, 60, true).0);
+    }
+    assert!(counts.decided > 3000 && counts.crashes > 200 && counts.transfers > 20, "{counts}");
+    assert!(counts.reads > 300 && counts.wiped_voters > 5, "{counts}");
 }
 
 #[test]

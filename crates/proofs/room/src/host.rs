@@ -35,7 +35,7 @@ impl<P: Protocol> Room<P> {
         match output {
             Output::Persist { lsn, record } => {
                 assert!(
-                    member.fetching.is_none() || record.entry().is_none(),
+                    member.fetching.is_none() || record.entries().next().is_none(),
                     "nothing is logged behind a state that is to come"
                 );
                 self.disks.entry(id).or_default().write(lsn, record);

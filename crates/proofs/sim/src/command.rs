@@ -11,7 +11,7 @@ use crate::{
 use broadcast::EngineKind;
 use clap::builder::PossibleValuesParser;
 use clap::{Args, ValueEnum};
-use engine_sim::{PaxosSubject, RaftSubject, Subject, ZabSubject};
+use engine_sim::{PaxosSubject, RaftSubject, Subject, TotemSubject, ZabSubject};
 use std::io::{BufWriter, Write};
 use std::process::ExitCode;
 use world::Campaign;
@@ -120,10 +120,7 @@ impl Arguments {
                 EngineKind::Zab => self.engines::<ZabSubject>(),
                 EngineKind::Raft => self.engines::<RaftSubject>(),
                 EngineKind::Paxos => self.engines::<PaxosSubject>(),
-                EngineKind::Totem => {
-                    eprintln!("sim: a ring has no primary, and runs with whole members only");
-                    return ExitCode::from(2);
-                }
+                EngineKind::Totem => self.engines::<TotemSubject>(),
             },
             (What::Members | What::Recipes | What::Standalone, Some(seed)) => {
                 match self.replay(what, seed) {

@@ -177,7 +177,8 @@ impl World {
         let period =
             [raft::TERM, paxos::ROUND].into_iter().find_map(|name| log.registers.get(name));
         let term = period.copied().unwrap_or_default();
-        let key = |slot: &Slot| slot.entry().map(|(at, _)| self.ledger.key(slot.period, at));
+        let key =
+            |slot: &Slot| slot.entries().last().map(|(at, _)| self.ledger.key(slot.period, at));
         let base = log.base.as_ref().map_or((0, 0), |base| (base.index, base.at.0));
         let mut end = self.entry_of_state(Zxid(base.1));
         let votes = self.options.votes().then(VotedLog::default);

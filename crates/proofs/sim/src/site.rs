@@ -166,11 +166,8 @@ impl Site {
             return Vec::new();
         };
         let Some(votes) = &mut slots.votes else {
-            return slot
-                .entry()
-                .map(|(at, item)| (slot.period, at, item.clone()))
-                .into_iter()
-                .collect();
+            let counted = |(at, item)| (slot.period, at, slot.body.slice_ref(item));
+            return slot.entries().map(counted).collect();
         };
         let (stays, new) = votes.take(ledger, slot);
         self.retract(stays);

@@ -141,7 +141,10 @@ pub(crate) const LAYERS: &[(&str, &[&str])] = &[
     ("databases", &[]),
     ("check", &["base", "trace"]),
     ("world", &["base", "broadcast"]),
-    ("engine-sim", &["base", "jute", "wire", "broadcast", "zab", "raft", "paxos", "world"]),
+    (
+        "engine-sim",
+        &["base", "jute", "wire", "broadcast", "zab", "raft", "paxos", "totem", "world"],
+    ),
     ("room", &["base", "trace", "broadcast"]),
     ("swarm", &["base", "swim", "world"]),
     ("commit-sim", &["base", "paxos", "atomic-commit", "world"]),
@@ -219,7 +222,19 @@ pub(crate) const LAYERS: &[(&str, &[&str])] = &[
     ),
     (
         "counts",
-        &["base", "jute", "wire", "broadcast", "zab", "raft", "tree", "storage", "keeper", "node"],
+        &[
+            "base",
+            "jute",
+            "wire",
+            "broadcast",
+            "zab",
+            "raft",
+            "totem",
+            "tree",
+            "storage",
+            "keeper",
+            "node",
+        ],
     ),
     ("xtask", &["config", "wire", "words"]),
 ];

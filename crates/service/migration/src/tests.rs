@@ -354,7 +354,7 @@ fn tree_and_tail(disk: &SimulatedDisk) -> Tree {
     match migration(1).dirs.in_force(disk).unwrap() {
         Some(EngineKind::Raft) => {
             let slots = recover_raft(disk, 1).log.slots;
-            slots.iter().filter_map(Slot::entry).for_each(|(_, item)| apply(&mut tree, item));
+            slots.iter().flat_map(Slot::entries).for_each(|(_, item)| apply(&mut tree, item));
         }
         Some(EngineKind::Paxos)
             if !recover_journal(disk, EngineKind::Paxos, 1).log.slots.is_empty() =>

@@ -139,10 +139,8 @@ pub trait MemberEngine:
     }
 
     /// Calls `take` for each entry of the order that a record of its journal holds.
-    fn each_item(&self, record: &Slot, take: &mut dyn FnMut(Zxid, &Item)) {
-        if let Some((at, item)) = record.entry() {
-            take(at, item);
-        }
+    fn each_item(&self, record: &Slot, take: &mut dyn FnMut(Zxid, &[u8])) {
+        record.entries().for_each(|(at, item)| take(at, item));
     }
 
     /// What a change of the members is checked against; `None` unless this member leads an
@@ -239,9 +237,11 @@ pub trait StoppedLog {
         log: &Log,
     ) -> Result<Vec<(Zxid, Item)>, RecoverError> {
         let _ = (me, initial);
-        let entries = log.slots.iter().filter_map(broadcast::Slot::entry);
-        let behind = entries.filter(|(at, _)| *at > log.applied);
-        Ok(behind.map(|(at, item)| (at, item.clone())).collect())
+        let entries = log
+            .slots
+            .iter()
+            .flat_map(|slot| slot.entries().map(|(at, item)| (at, slot.body.slice_ref(item))));
+        Ok(entries.filter(|(at, _)| *at > log.applied).collect())
     }
 
     /// The registers of a log that begins in this period with a tree from elsewhere. Only members

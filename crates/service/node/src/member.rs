@@ -398,7 +398,7 @@ impl<S: Shared> Member<S> {
     }
 
     /// Calls `take` with the zxid and the bytes of each item that an output writes to the log.
-    pub fn each_item(&self, output: &Output, mut take: impl FnMut(Zxid, &Item)) {
+    pub fn each_item(&self, output: &Output, mut take: impl FnMut(Zxid, &[u8])) {
         if let Output::Append { at, record, .. } = output {
             take(*at, record);
         } else if let Output::Slot { slot, .. } = output {

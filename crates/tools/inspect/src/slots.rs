@@ -98,7 +98,7 @@ impl Sums {
     fn count(&mut self, slot: &Slot) {
         match slot.kind {
             SlotKind::Empty => self.empty += 1,
-            SlotKind::Item => self.transactions += 1,
+            SlotKind::Item | SlotKind::Items => self.transactions += slot.entries().count() as u64,
             SlotKind::Control => self.control += 1,
         }
         let (first, last) = self.terms.unwrap_or((slot.period, slot.period));
@@ -117,6 +117,10 @@ fn slot_line(slot: &Slot, detail: Detail) -> String {
         SlotKind::Empty => format!("empty, zxid {at}"),
         SlotKind::Control => format!("control, zxid {at}, {} bytes", body.len()),
         SlotKind::Item => item_line(*at, body, detail),
+        SlotKind::Items => {
+            let lines = slot.entries().map(|(at, item)| item_line(at, item, detail));
+            lines.fold(format!("a batch up to zxid {at}"), |text, line| text + "\n  " + &line)
+        }
     };
     format!("{index}, term {period}, {what}")
 }

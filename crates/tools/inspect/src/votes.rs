@@ -114,7 +114,9 @@ impl Votes {
                 return "no votes: the log begins anew behind it".to_owned();
             }
             Some(Slot { kind: SlotKind::Control, body, .. }) => Run::read(&body),
-            Some(Slot { kind: SlotKind::Item, .. }) | None => Err("it is of another kind"),
+            Some(Slot { kind: SlotKind::Item | SlotKind::Items, .. }) | None => {
+                Err("it is of another kind")
+            }
         };
         match read {
             Ok(run) => {

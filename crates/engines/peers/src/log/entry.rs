@@ -2,18 +2,20 @@
 
 use crate::configuration::Configuration;
 use base::{Lsn, Zxid};
-use broadcast::{Context, Item, Slot, SlotKind};
+use broadcast::{Context, Item, Items, Slot, SlotKind};
 use bytes::Bytes;
 use std::sync::Arc;
 
-/// The content of an entry: a service's item, a change of the members, or nothing.
+/// The content of an entry: a service's items, a change of the members, or nothing.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Payload {
     /// Nothing: the first entry of each leader. When it is committed, all before it is, too, also
     /// what earlier leaders left behind (dissertation, section 3.6.2).
     NoOp,
-    /// What the service proposed; the only kind that is delivered.
+    /// What the service proposed. Only this kind and the next are delivered.
     Item(Item),
+    /// Several items, which are logged and decided together. They name no members.
+    Items(Items),
     /// The configuration that ends a joint one, written by the leader. The joint one itself needs
     /// no entry of its own: every member derives it from the item that names the new members.
     Configuration(Arc<Configuration>),
@@ -26,6 +28,7 @@ impl Payload {
             Payload::NoOp => 0,
             Payload::Item(_) => 1,
             Payload::Configuration(_) => 2,
+            Payload::Items(_) => 3,
         }
     }
 
@@ -41,6 +44,7 @@ impl Payload {
                 Ok(configuration) => Ok(Payload::Configuration(Arc::new(configuration))),
                 Err(_) => Err("it names no good configuration"),
             },
+            3 => Items::read(body).map(Payload::Items).ok_or("its items do not fill it"),
             _ => Err("an entry is of no kind that there is"),
         }
     }
@@ -50,8 +54,14 @@ impl Payload {
     pub(super) fn len(&self) -> usize {
         match self {
             Payload::Item(item) => item.len(),
+            Payload::Items(items) => items.bytes().len(),
             Payload::NoOp | Payload::Configuration(_) => 0,
         }
+    }
+
+    /// As how many entries the limits of the log count it.
+    pub(super) fn weight(&self) -> u64 {
+        if let Payload::Items(items) = self { items.count().into() } else { 1 }
     }
 }
 
@@ -76,7 +86,7 @@ pub struct Entry {
     /// The journal record that holds it on this member's disk: the entry is durable when that is.
     pub lsn: Lsn,
     /// The mark of the proposal, if this member's service proposed it and still waits for the
-    /// outcome.
+    /// outcome. Of several items it is that of the first one, and the others have the next marks.
     pub context: Option<Context>,
 }
 
@@ -92,6 +102,7 @@ impl Entry {
         let (kind, body) = match &self.payload {
             Payload::NoOp => (SlotKind::Empty, Bytes::new()),
             Payload::Item(item) => (SlotKind::Item, item.clone()),
+            Payload::Items(items) => (SlotKind::Items, items.bytes().clone()),
             Payload::Configuration(configuration) => {
                 let mut body = Vec::new();
                 configuration.encode(&mut body);
@@ -110,6 +121,7 @@ impl Entry {
             SlotKind::Empty => 0,
             SlotKind::Item => 1,
             SlotKind::Control => 2,
+            SlotKind::Items => 3,
         };
         Ok(Entry::new(slot.period, slot.at, Payload::read(kind, slot.body.clone())?))
     }

@@ -3,7 +3,7 @@
 use super::{Entry, Log, Parts, Payload, Persisted, Retention};
 use crate::configuration::tests::of;
 use base::{Lsn, Zxid};
-use broadcast::{Base, Output, Record, Slot, SlotKind};
+use broadcast::{Base, Items, Output, Record, Slot, SlotKind};
 use bytes::Bytes;
 
 fn base(index: u64, period: u64, at: i64) -> Base {
@@ -95,4 +95,41 @@ fn what_cannot_be_gone_on_with_is_refused() {
     assert!(recover(vec![slot(1, 1)], 2).is_some(), "a state that the log does not reach");
     let wrong = Slot { kind: SlotKind::Control, ..slot(1, 1) };
     assert!(recover(vec![wrong], 0).is_some(), "no configuration");
+}
+
+/// A log of entries with three items each, and a state at `applied`.
+fn log_of_batches(entries: u64, applied: i64) -> Log {
+    let mut body = Vec::new();
+    Items::put(["a", "b", "c"].map(Bytes::from).iter(), &mut body);
+    let (kind, body) = (SlotKind::Items, Bytes::from(body));
+    let batch = |index: u64| {
+        let at = Zxid(3 * index.cast_signed());
+        Slot { index, period: 1, at, kind, body: body.clone() }
+    };
+    let (slots, retention) = ((1..=entries).map(batch).collect(), Retention::new(4, 1000));
+    let (base, applied) = (base(0, 0, 0), Zxid(applied));
+    Log::recover(Parts { base, slots, applied, retention, names: |_| None }).expect("a good log")
+}
+
+#[test]
+fn a_state_that_ends_among_the_items_of_an_entry_gets_the_rest() {
+    for (applied, committed, first) in [(2, 1, 1), (3, 1, 4), (4, 2, 4), (5, 2, 4), (6, 2, 7)] {
+        let (mut log, mut out) = (log_of_batches(3, applied), Vec::new());
+        assert_eq!(log.committed(), committed);
+        log.commit(3);
+        log.deliver(&Persisted::default(), &mut out);
+        let deliver = |at: i64| {
+            let item = Bytes::from(["c", "a", "b"][at as usize % 3]);
+            Output::Deliver { at: Zxid(at), context: None, item, after: Lsn::ZERO }
+        };
+        assert_eq!(out, (first..=9).map(deliver).collect::<Vec<_>>(), "behind {applied}");
+    }
+}
+
+#[test]
+fn each_item_of_an_entry_counts_for_what_stays_in_memory() {
+    let mut log = log_of_batches(10, 0);
+    log.commit(10);
+    log.deliver(&Persisted::default(), &mut Vec::new());
+    assert_eq!(log.base().0, 8, "two entries have the last four items");
 }

@@ -8,7 +8,6 @@ use crate::replica::config::EPOCH;
 use crate::ring_id::RingId;
 use base::{Lsn, NodeId, Time, Zxid};
 use broadcast::{Output, Record, View};
-use bytes::Bytes;
 use peers::log::{Entry, Payload};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -128,31 +127,19 @@ impl Replica {
         }
     }
 
-    fn is_in(&self, number: u64) -> bool {
+    pub(super) fn is_in(&self, number: u64) -> bool {
         matches!(&self.phase, Phase::Primary(epoch) if epoch.number == number)
     }
 
-    fn proposed(&mut self, sender: NodeId, epoch: u64, items: Vec<Bytes>, out: &mut Vec<Output>) {
-        if !self.is_in(epoch) {
-            return; // its service proposes them again
-        }
-        for item in items {
-            let is_own = sender == self.config.me;
-            let own = if is_own { self.proposed.pop_front() } else { None };
-            self.append(epoch, Payload::Item(item), own.map(|(context, _)| context), out);
-        }
-    }
-
-    fn append(
+    pub(super) fn append(
         &mut self,
         epoch: u64,
         payload: Payload,
         context: Option<broadcast::Context>,
         out: &mut Vec<Output>,
     ) {
-        let at = self.log.last_at();
-        let at = if matches!(payload, Payload::Item(_)) { at.next() } else { at };
-        let mut entry = Entry::new(epoch, at, payload);
+        let count = if let Payload::Items(items) = &payload { items.count() } else { 0 };
+        let mut entry = Entry::new(epoch, Zxid(self.log.last_at().0 + i64::from(count)), payload);
         entry.context = context;
         self.log.append(entry, &mut self.journal, out);
         self.placing.wrote(self.journal.lsn);
@@ -306,16 +293,6 @@ impl Replica {
         }
         self.allow(now, out);
         self.is_filled(now, out);
-    }
-
-    /// Finds the mark on an entry of the history that this member has proposed itself: others had it from
-    /// the last ring before that broke, and this one only after it. The service must learn that it
-    /// counts, or it would propose it again. A ring keeps the order of what a member sends, so only the
-    /// first one can be next.
-    fn recognize(&mut self, payload: &Payload) -> Option<broadcast::Context> {
-        let Payload::Item(item) = payload else { return None };
-        let own = self.proposed.pop_front_if(|(_, proposed)| *proposed == *item)?;
-        Some(own.0)
     }
 
     /// As soon as this member has all of the history, it writes down that it takes part in the epoch:

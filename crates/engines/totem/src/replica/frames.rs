@@ -2,7 +2,7 @@
 
 use super::message::{Letter, Members, Report, Said, State};
 use base::{NodeId, Zxid};
-use broadcast::Slot;
+use broadcast::{Items, Slot};
 use bytes::{BufMut, Bytes};
 use peers::frames::{
     SHORT, body, byte, bytes, flags, frame, put_bytes, put_words, short_word, words,
@@ -18,7 +18,7 @@ impl Said {
         match self {
             Said::Proposed { epoch, items } => {
                 begin_proposed(&mut out, *epoch);
-                items.iter().for_each(|item| put_bytes(&mut out, item));
+                out.put_slice(items.bytes());
             }
             Said::Report(report) => {
                 let Report { round, epoch, runs, is_lost, fetches, configuration } = report;
@@ -52,10 +52,8 @@ impl Said {
         Ok(match byte(&mut body)? {
             PROPOSED => {
                 let [epoch] = words(&mut body)?;
-                let mut items = Vec::new();
-                while !body.is_empty() {
-                    items.push(message.slice_ref(bytes(&mut body)?));
-                }
+                let items =
+                    Items::read(message.slice_ref(body)).ok_or("its items do not fill it")?;
                 Said::Proposed { epoch, items }
             }
             REPORT => Said::Report(report(&mut body)?),
@@ -78,7 +76,7 @@ impl Said {
     }
 }
 
-/// Begins a [`Said::Proposed`]; its items follow, each by [`put_bytes`].
+/// Begins a [`Said::Proposed`]; its items follow, by [`Items::put`].
 pub(crate) fn begin_proposed(out: &mut Vec<u8>, epoch: u64) {
     out.put_u8(PROPOSED);
     put_words(out, &[epoch]);
@@ -146,7 +144,7 @@ fn configuration(body: &mut &[u8]) -> Read<Configuration> {
 }
 
 impl peers::Message for Letter {
-    const VERSION: u16 = 2;
+    const VERSION: u16 = 3;
 
     fn put(&self, out: &mut Vec<u8>) {
         frame(out, |out| match self {

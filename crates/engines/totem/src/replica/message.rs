@@ -1,6 +1,7 @@
 //! What replicas say: to all in the order of the ring, and to one on a connection.
 
 use base::{NodeId, Zxid};
+use broadcast::Items;
 use bytes::Bytes;
 use peers::Configuration;
 use peers::log::Entry;
@@ -8,8 +9,9 @@ use peers::log::Entry;
 /// What all members of a ring get in the same order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Said {
-    /// A member proposes items. They count only in the epoch for which they were meant.
-    Proposed { epoch: u64, items: Vec<Bytes> },
+    /// A member proposes items, for one entry of the log. They count only in the epoch for which they were
+    /// meant.
+    Proposed { epoch: u64, items: Items },
     /// A member tells what it has, when a ring begins.
     Report(Report),
     /// The member with the longest history tells the others what they lack.

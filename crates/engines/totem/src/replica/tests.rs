@@ -40,7 +40,7 @@ fn an_item_that_only_others_had_when_the_ring_broke_counts_once() {
     room.propose(3, &["0"]); // the token rests there
     room.net.block(3, 2);
     room.propose(3, &["a"]);
-    let [context] = room.propose_only(2, &["b"])[..] else { panic!("one item") };
+    let contexts = room.propose_only(2, &["b", "c"]);
     let last = |room: &Room, id| room.members[&id].engine.log.last_index();
     while last(&room, 1) < 3 {
         for (conn, side) in room.net.deliverable() {
@@ -53,8 +53,10 @@ fn an_item_that_only_others_had_when_the_ring_broke_counts_once() {
     room.crash(3);
     room.heal_anew();
     room.run(ms(1000));
-    assert_eq!(room.state(2), ["0", "a", "b"]);
-    assert_eq!(room.outcome(2, context), Some(None), "its client gets the answer");
+    assert_eq!(room.state(2), ["0", "a", "b", "c"]);
+    for context in contexts {
+        assert_eq!(room.outcome(2, context), Some(None), "its client gets the answer");
+    }
 }
 
 #[test]

@@ -4,16 +4,19 @@ use crate::message::{Kind, Message, Packet};
 use crate::packing::Assembly;
 use crate::replica::message::{Letter, Report, Said};
 use ::room::quoted;
-use base::NodeId;
+use base::{NodeId, Zxid};
 use broadcast::{Record, Slot, SlotKind};
 use std::collections::BTreeSet;
 
 pub(crate) fn recorded(record: &Record) -> String {
     match record {
         Record::Register { name, value } => format!("{name} = {value}"),
-        Record::Slot(Slot { index, period, at, kind, body }) => {
+        Record::Slot(slot @ Slot { index, period, kind, .. }) => {
             let held = match kind {
-                SlotKind::Item => format!("{at} {}", quoted(body)),
+                SlotKind::Item | SlotKind::Items => {
+                    let items = slot.entries().map(|(at, item)| format!("{at} {}", quoted(item)));
+                    items.collect::<Vec<_>>().join(", ")
+                }
                 SlotKind::Empty => "nothing".to_owned(),
                 SlotKind::Control => "configuration".to_owned(),
             };
@@ -108,7 +111,8 @@ fn contents(packet: &Packet) -> String {
 fn of(said: &Said) -> String {
     match said {
         Said::Proposed { items, .. } => {
-            let items: Vec<String> = items.iter().map(|item| quoted(item)).collect();
+            let items: Vec<String> =
+                items.ending_at(Zxid::ZERO).map(|(_, item)| quoted(item)).collect();
             format!("Proposed {}", items.join(", "))
         }
         Said::Report(report) => {

@@ -12,7 +12,7 @@
 
 use super::{Beginning, MemberEngine, shown};
 use base::{Machine, NodeId, Rng, Time, Zxid};
-use broadcast::{Addresses, Input, Item, LinkId, Log, Order, Output, Slot};
+use broadcast::{Addresses, Input, LinkId, Log, Order, Output, Slot};
 use keeper::Members;
 use peers::{Configuration, ConfigurationError};
 use std::collections::BTreeMap;
@@ -66,10 +66,8 @@ pub(super) trait Led: Machine<Input = Input, Output = Output> + fmt::Debug + Sen
     fn follow_addresses_of_log(&mut self);
 
     /// Calls `take` for each transaction that a record of its journal holds.
-    fn each_item(record: &Slot, take: &mut dyn FnMut(Zxid, &Item)) {
-        if let Some((at, item)) = record.entry() {
-            take(at, item);
-        }
+    fn each_item(record: &Slot, take: &mut dyn FnMut(Zxid, &[u8])) {
+        record.entries().for_each(|(at, item)| take(at, item));
     }
 }
 
@@ -296,7 +294,7 @@ impl<E: Led> MemberEngine for Elected<E> {
         keeps_up.max_by_key(|(_, progress)| progress.0).map(|(node, _)| *node)
     }
 
-    fn each_item(&self, record: &Slot, take: &mut dyn FnMut(Zxid, &Item)) {
+    fn each_item(&self, record: &Slot, take: &mut dyn FnMut(Zxid, &[u8])) {
         E::each_item(record, take);
     }
 }

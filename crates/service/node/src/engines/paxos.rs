@@ -86,7 +86,7 @@ impl Led for Paxos {
         Paxos::follow_addresses_of_log(self);
     }
 
-    fn each_item(record: &Slot, take: &mut dyn FnMut(Zxid, &Item)) {
+    fn each_item(record: &Slot, take: &mut dyn FnMut(Zxid, &[u8])) {
         paxos::each_item(&record.body, take);
     }
 }

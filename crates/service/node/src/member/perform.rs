@@ -6,7 +6,7 @@ use crate::contract::Output;
 use crate::packets::packets;
 use crate::shared::Shared;
 use base::{Lsn, Time, Zxid};
-use broadcast::{Decision, Item, LinkId, Order, Record, View};
+use broadcast::{Decision, LinkId, Order, Record, View};
 use bytes::Bytes;
 use keeper::{Message, Outgoing};
 use trace::Event;
@@ -185,7 +185,7 @@ impl<S: Shared> Member<S> {
     /// Counts the transactions that are logged. Returns whether a snapshot is due after them.
     fn logged(&mut self, record: &Record) -> bool {
         let (checkpoint, mut is_due) = (&mut self.checkpoint, false);
-        let mut count = |_, item: &Item| {
+        let mut count = |_, item: &[u8]| {
             is_due |= checkpoint.logged(u64::try_from(item.len()).unwrap_or(u64::MAX));
         };
         if let Record::Entry { at, item } = record {

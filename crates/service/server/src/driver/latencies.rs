@@ -5,7 +5,6 @@
 //! ZooKeeper.
 
 use base::{WallTime, Zxid};
-use broadcast::Item;
 use metrics::Distributions;
 use node::{Order, PeerState};
 use std::collections::VecDeque;
@@ -30,7 +29,7 @@ impl Proposed {
     /// Notes a transaction that is appended now.
     pub(super) fn note(
         batch: &mut Option<Proposed>,
-        (at, record): (Zxid, &Item),
+        (at, record): (Zxid, &[u8]),
         order: Order,
         wall: impl Fn() -> WallTime,
     ) {
@@ -91,7 +90,7 @@ impl Latencies {
 
 /// The time stamp on an entry of the order: the leader's on a transaction, and on a request that of the
 /// member whose client wants it.
-pub(super) fn stamp(record: &Item, order: Order) -> Option<WallTime> {
+pub(super) fn stamp(record: &[u8], order: Order) -> Option<WallTime> {
     let at = match order {
         Order::Transactions => STAMP_AT,
         Order::Requests => OrderedRequest::TIME_AT,
@@ -122,7 +121,7 @@ mod tests {
     fn append(batch: &mut Option<Proposed>, zxid: i64, stamp: i64, now: i64) {
         let mut record = Vec::new();
         TxnHeader { client_id: 1, cxid: 2, zxid, time: stamp, op: 1 }.encode(&mut record);
-        Proposed::note(batch, (Zxid(zxid), &record.into()), Order::Transactions, || WallTime(now));
+        Proposed::note(batch, (Zxid(zxid), &record), Order::Transactions, || WallTime(now));
     }
 
     #[test]

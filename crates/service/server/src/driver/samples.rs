@@ -7,7 +7,6 @@
 
 use super::latencies::{since, stamp};
 use base::{NodeId, WallTime, Zxid};
-use broadcast::Item;
 use metrics::{Distribution, Keyed};
 use node::Order;
 use std::collections::VecDeque;
@@ -40,7 +39,7 @@ impl Samples {
     }
 
     /// This leader proposes a transaction.
-    pub(super) fn proposed(&mut self, (at, record): (Zxid, &Item)) {
+    pub(super) fn proposed(&mut self, (at, record): (Zxid, &[u8])) {
         let is_measured = self.every.is_some_and(|every| at.0 % i64::from(every.get()) == 0);
         if is_measured
             && self.waiting.len() < WAITING_MAX
@@ -95,7 +94,7 @@ mod tests {
     fn propose(samples: &mut Samples, zxid: i64, time: i64) {
         let mut record = Vec::new();
         TxnHeader { client_id: 1, cxid: 2, zxid, time, op: 1 }.encode(&mut record);
-        samples.proposed((Zxid(zxid), &record.into()));
+        samples.proposed((Zxid(zxid), &record));
     }
 
     fn shown(acks: &Keyed<Distribution>) -> Vec<(String, u64, u64)> {

@@ -3,12 +3,14 @@
 use super::{flip, good, inspect, testdata, text};
 use crate::Verdict;
 use base::{Lsn, NodeId, Zxid};
-use broadcast::{ANNOUNCED, Base, Slot, SlotKind};
+use broadcast::{ANNOUNCED, Base, Items, Slot, SlotKind};
 use bytes::Bytes;
 use std::fs;
 use std::path::PathBuf;
 use storage::StdDisk;
 use storage::journal::{Identity, Journal, Options, Record};
+use wire::OpCode;
+use wire::quorum::{Asker, OrderedRequest};
 
 /// A journal of three entries, the last in a batch of its own, and its only segment.
 fn journal() -> (tempfile::TempDir, PathBuf) {
@@ -126,6 +128,32 @@ text announced removed
     assert_eq!(lines.join("\n") + "\n", golden);
     let verbose = good(&["journal", "--verbose", text(dir.path())]);
     assert!(verbose.contains(" digest 2,0x"), "{verbose}");
+}
+
+#[test]
+fn a_batch_has_a_line_for_each_request() {
+    let request = |cxid| {
+        let (asker, op) = (Asker::Client, OpCode::SetData.number());
+        let (member, session_id, time, seen, body) = (2, 0x77, 0, (0, 0), &b"body"[..]);
+        let mut bytes = Vec::new();
+        OrderedRequest { asker, member, session_id, cxid, op, time, seen, body }
+            .encode(&[], &mut bytes);
+        Bytes::from(bytes)
+    };
+    let (mut body, mut bytes) = (Vec::new(), Vec::new());
+    Items::put([5, 6].map(request).iter(), &mut body);
+    let (kind, body) = (SlotKind::Items, body.into());
+    Slot { index: 1, period: 4, at: Zxid(2), kind, body }.encode(&mut bytes);
+    let (dir, _) = journal_of(&[Record::Entry { at: Zxid(1), bytes: &bytes }]);
+    let golden = "\
+entry 1, term 4, a batch up to zxid 0x2
+  at zxid 0x1: request SetData of session 0x77, cxid 5, by member 2, 4 bytes
+  at zxid 0x2: request SetData of session 0x77, cxid 6, by member 2, 4 bytes
+";
+    let printed = good(&["journal", text(dir.path())]);
+    assert!(printed.contains(golden), "{printed}");
+    let summary = good(&["journal", "--summary", text(dir.path())]);
+    assert!(summary.contains("2 transactions"), "{summary}");
 }
 
 #[test]

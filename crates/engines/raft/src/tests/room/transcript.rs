@@ -11,6 +11,7 @@ pub(super) fn recorded(record: &Record) -> String {
         Record::Slot(Slot { index, period, at, kind, body }) => {
             let held = match kind {
                 SlotKind::Item => format!("{at} {}", quoted(body)),
+                SlotKind::Items => panic!("Raft has an entry for each item"),
                 SlotKind::Empty => "no-op".to_owned(),
                 SlotKind::Control => "configuration".to_owned(),
             };
@@ -70,6 +71,7 @@ pub(super) fn said(message: &Message) -> Option<String> {
 
 fn shown(entry: &Entry) -> String {
     match &entry.payload {
+        Payload::Items(_) => panic!("Raft has an entry for each item"),
         Payload::NoOp => "no-op".to_owned(),
         Payload::Configuration(_) => "configuration".to_owned(),
         Payload::Item(item) => format!("{} {}", entry.at, quoted(item)),

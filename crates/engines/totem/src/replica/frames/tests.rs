@@ -2,6 +2,7 @@
 
 use super::{Letter, Members, Report, Said, State, reread};
 use base::{NodeId, Rng, Zxid};
+use broadcast::Items;
 use bytes::Bytes;
 use peers::log::{Entry, Payload};
 use peers::{Configuration, Message};
@@ -13,11 +14,14 @@ fn bodies(rng: &mut Rng) -> Vec<Vec<u8>> {
     let voters = (1..=rng.between(1, 4)).map(|id| (NodeId(id), [::room::address(id)].into()));
     let known = Configuration::new(voters, []).unwrap();
     let (at, flag, members) = (Zxid(index.cast_signed()), rng.one_in(2), || known.clone());
-    let payloads = [Payload::Item(item.clone()), Payload::Configuration(members().into())];
+    let mut items = Vec::new();
+    Items::put([&item; 2].into_iter(), &mut items);
+    let items = Items::read(items.into()).unwrap();
+    let payloads = [Payload::Items(items.clone()), Payload::Configuration(members().into())];
     let entries = payloads.map(|payload| Entry::new(epoch, at, payload)).to_vec();
     let (runs, configuration) = (vec![(epoch, index), (epoch + 1, index + 1)], members());
     let said = [
-        Said::Proposed { epoch, items: vec![item.clone(); 2] },
+        Said::Proposed { epoch, items },
         Said::Report(Report {
             round: 3,
             epoch,

@@ -115,7 +115,9 @@ fn s57_members_that_start_with_logs_of_different_lengths_take_the_longest() {
     for kept in [[0, 1, 2], [2, 0, 1], [1, 2, 0]] {
         let mut room = with_items(3, &["a"]);
         (1..=3).for_each(|id| room.hold_disk(id));
-        room.propose(1, &["b", "c", "d"]);
+        for text in ["b", "c", "d"] {
+            room.propose(1, &[text]);
+        }
         (1..).zip(kept).for_each(|(id, kept)| room.crash_keeping(id, kept));
         (1..=3).for_each(|id| room.start(id));
         decide(&mut room, 2, "e");

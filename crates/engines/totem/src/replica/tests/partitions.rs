@@ -22,11 +22,11 @@ fn s46_a_ring_of_a_minority_decides_nothing() {
     room.assert_all(&["a", "b", "c"]);
 }
 
-/// Member 1 has the token when it is cut off, and logs three items. The others decide one.
+/// Member 1 has the token when it is cut off, and logs three entries. The others decide one.
 fn with_void_tail() -> (Room, Vec<broadcast::Context>) {
     let mut room = with_items(3, &["a"]);
     room.isolate(1);
-    let contexts = room.propose(1, &["x", "y", "z"]);
+    let contexts = ["x", "y", "z"].map(|text| room.propose(1, &[text])).concat();
     room.run(ms(3000));
     room.propose(2, &["b"]);
     assert_eq!([1, 3].map(|id| room.disks[&id].last()), [4, 2]);

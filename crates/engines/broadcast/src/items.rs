@@ -1,0 +1,144 @@
+//! Several items in one buffer, so that an engine sends, logs and keeps them as one.
+//!
+//! ```text
+//! | count: 4 | length: 4 | item | length: 4 | item | ...        numbers are big-endian
+//! ```
+
+use crate::contract::Item;
+use base::Zxid;
+use bytes::Bytes;
+
+/// Items for consecutive positions of the order. Invariant: the bytes hold exactly as many as their
+/// count says, and at least one.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Items(Bytes);
+
+impl Items {
+    /// Appends the bytes of these items.
+    ///
+    /// # Panics
+    /// If there is none.
+    pub fn put<'a>(items: impl ExactSizeIterator<Item = &'a Item>, out: &mut Vec<u8>) {
+        let word = |number: usize| u32::try_from(number).expect("far below 4 GiB").to_be_bytes();
+        assert!(items.len() > 0, "a batch has an item");
+        out.extend_from_slice(&word(items.len()));
+        for item in items {
+            out.extend_from_slice(&word(item.len()));
+            out.extend_from_slice(item);
+        }
+    }
+
+    /// Takes what [`Items::put`] has written, without a copy; `None` if it has not.
+    #[must_use]
+    pub fn read(bytes: Bytes) -> Option<Items> {
+        let (count, mut rest) = word(&bytes)?;
+        for _ in 0..count {
+            (_, rest) = item(rest)?;
+        }
+        (count > 0 && rest.is_empty()).then_some(Items(bytes))
+    }
+
+    /// How many there are.
+    #[must_use]
+    #[inline]
+    pub fn count(&self) -> u32 {
+        word(&self.0).map_or(0, |(count, _)| count)
+    }
+
+    /// All of them, as [`Items::put`] has written them.
+    #[must_use]
+    pub const fn bytes(&self) -> &Bytes {
+        &self.0
+    }
+
+    /// Each one with its position, if the last one has the position `last`.
+    #[must_use]
+    #[inline]
+    pub fn ending_at(&self, last: Zxid) -> Entries<'_> {
+        Entries::of_items(&self.0, last)
+    }
+
+    /// What an item takes beside its own bytes.
+    pub const OVERHEAD: usize = 4;
+}
+
+/// The entries of the total order that a record holds, each with its position.
+#[derive(Clone, Debug, Default)]
+pub struct Entries<'a> {
+    next: Zxid,
+    /// An item that stands alone.
+    single: Option<&'a [u8]>,
+    /// Items with their lengths.
+    rest: &'a [u8],
+}
+
+impl<'a> Entries<'a> {
+    #[inline]
+    pub(crate) fn of_item(item: &'a [u8], at: Zxid) -> Entries<'a> {
+        Entries { next: at, single: Some(item), rest: &[] }
+    }
+
+    #[inline]
+    pub(crate) fn of_items(bytes: &'a [u8], last: Zxid) -> Entries<'a> {
+        let (count, rest) = word(bytes).unwrap_or_default();
+        Entries { next: Zxid(last.0.wrapping_sub(i64::from(count) - 1)), single: None, rest }
+    }
+}
+
+impl<'a> Iterator for Entries<'a> {
+    type Item = (Zxid, &'a [u8]);
+
+    #[inline]
+    fn next(&mut self) -> Option<(Zxid, &'a [u8])> {
+        let at = self.next;
+        if let Some(single) = self.single.take() {
+            return Some((at, single));
+        }
+        let (item, rest) = item(self.rest)?;
+        (self.next, self.rest) = (Zxid(at.0.wrapping_add(1)), rest);
+        Some((at, item))
+    }
+}
+
+#[inline]
+fn word(bytes: &[u8]) -> Option<(u32, &[u8])> {
+    bytes.split_first_chunk().map(|(word, rest)| (u32::from_be_bytes(*word), rest))
+}
+
+#[inline]
+fn item(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
+    let (length, rest) = word(bytes)?;
+    rest.split_at_checked(length as usize)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Items;
+    use base::{Rng, Zxid};
+    use bytes::Bytes;
+
+    #[test]
+    fn items_come_out_as_they_went_in_and_no_other_length_is_taken() {
+        let mut rng = Rng::new(1);
+        for count in (1..20).cycle().take(500) {
+            let item = |_| (0..rng.below(9)).map(|_| rng.next_u64() as u8).collect();
+            let (items, mut bytes): (Vec<Bytes>, _) = ((0..count).map(item).collect(), Vec::new());
+            Items::put(items.iter(), &mut bytes);
+            let read = Items::read(bytes.clone().into()).unwrap();
+            let expected = (101..).map(Zxid).zip(items.iter().map(|item| &item[..]));
+            assert!(read.ending_at(Zxid(100 + count)).eq(expected));
+            assert_eq!(i64::from(read.count()), count);
+            for end in 0..bytes.len() {
+                assert_eq!(Items::read(Bytes::copy_from_slice(&bytes[..end])), None);
+            }
+            bytes.push(0);
+            assert_eq!(Items::read(bytes.into()), None);
+        }
+    }
+
+    #[test]
+    fn a_count_of_none_or_of_too_many_is_refused_at_once() {
+        assert_eq!(Items::read(Bytes::from_static(&[0; 4])), None);
+        assert_eq!(Items::read(Bytes::from_static(&[255, 255, 255, 255, 0, 0, 0, 0])), None);
+    }
+}

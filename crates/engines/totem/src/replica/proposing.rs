@@ -1,0 +1,103 @@
+//! How the service's items get into the log.
+//!
+//! Items that the service proposes together share a message of the ring, and that message becomes one
+//! entry at every member. So the log, the journal and its checksums do their work once for a batch.
+
+use super::epochs::Phase;
+use super::{Replica, frames};
+use crate::{Guarantee, contract};
+use base::{Machine, NodeId, Time};
+use broadcast::{Context, Items, Output, Proposal};
+use bytes::Bytes;
+use peers::log::Payload;
+
+impl Replica {
+    /// Proposes what the service wants. Without an epoch it is void, and the service proposes it again
+    /// in the next one.
+    pub(super) fn propose(&mut self, now: Time, mut proposals: &[Proposal]) {
+        let Phase::Primary(epoch) = &self.phase else { return };
+        let mut messages = Vec::new();
+        while let Some(first) = proposals.first() {
+            let (count, size) = together(proposals);
+            let (batch, rest) = proposals.split_at(count);
+            let mut message = Vec::with_capacity(size + HEADERS_MAX);
+            frames::begin_proposed(&mut message, epoch.number);
+            let start = message.len();
+            Items::put(batch.iter().map(|proposal| &proposal.item), &mut message);
+            let message = Bytes::from(message);
+            let items = Items::read(message.slice(start..)).expect("they were written just now");
+            self.proposed.push_back((first.context, items));
+            messages.push((message, Guarantee::Safe));
+            proposals = rest;
+        }
+        self.ring.handle(now, contract::Input::Submitted(messages), &mut self.told);
+    }
+
+    /// The ring has delivered what a member has proposed.
+    pub(super) fn proposed(
+        &mut self,
+        sender: NodeId,
+        epoch: u64,
+        items: Items,
+        out: &mut Vec<Output>,
+    ) {
+        if !self.is_in(epoch) {
+            return; // its service proposes them again
+        }
+        let own = self.proposed.pop_front_if(|_| sender == self.config.me);
+        self.append(epoch, Payload::Items(items), own.map(|(context, _)| context), out);
+    }
+
+    /// Finds the mark on an entry of the history that this member has proposed itself: others had it from
+    /// the last ring before that broke, and this one only after it. The service must learn that it
+    /// counts, or it would propose it again. A ring keeps the order of what a member sends, so only the
+    /// first one can be next.
+    pub(super) fn recognize(&mut self, payload: &Payload) -> Option<Context> {
+        let Payload::Items(items) = payload else { return None };
+        let own = self.proposed.pop_front_if(|(_, proposed)| proposed == items)?;
+        Some(own.0)
+    }
+}
+
+/// How many of the first proposals share an entry, and how many bytes they take. An entry keeps only its
+/// first mark, so the others must follow that one.
+fn together(proposals: &[Proposal]) -> (usize, usize) {
+    let (mut count, mut size) = (0, 0);
+    for proposal in proposals {
+        let more = proposal.item.len() + Items::OVERHEAD;
+        let follows = proposal.context.0.checked_sub(proposals[0].context.0) == Some(count as u64);
+        if count > 0 && (!follows || size + more > BATCH) {
+            break;
+        }
+        (count, size) = (count + 1, size + more);
+    }
+    (count, size)
+}
+
+/// Items share an entry up to so many bytes. A larger one stands alone.
+pub(super) const BATCH: usize = 16 << 10;
+/// What a message has before its first item is shorter, in bytes.
+const HEADERS_MAX: usize = 16;
+
+#[cfg(test)]
+mod tests {
+    use super::{BATCH, together};
+    use base::Zxid;
+    use broadcast::{Context, Proposal};
+
+    #[test]
+    fn an_entry_ends_at_its_size_and_at_a_gap_in_the_marks() {
+        let count = |proposals: &[(u64, usize)]| {
+            let proposal = |(mark, size): &(u64, usize)| {
+                let (context, item) = (Context(*mark), vec![0; *size].into());
+                Proposal { context, at: Zxid::ZERO, item }
+            };
+            together(&proposals.iter().map(proposal).collect::<Vec<_>>()).0
+        };
+        assert_eq!(count(&[(5, 1), (6, 0), (7, 9)]), 3);
+        assert_eq!(count(&[(5, 1), (6, 1), (8, 1), (9, 1)]), 2);
+        assert_eq!(count(&[(5, 1), (4, 1)]), 1);
+        assert_eq!(count(&[(5, 1), (6, BATCH)]), 1);
+        assert_eq!(count(&[(5, 2 * BATCH), (6, 1)]), 1);
+    }
+}

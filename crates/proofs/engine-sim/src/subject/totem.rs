@@ -1,0 +1,115 @@
+//! Totem's replica as a subject of the simulator.
+//!
+//! Its members stay the same here. They follow a change only some entries behind the one that names
+//! it, and the judge counts quorums from that entry on.
+
+use super::raft::{configuration, usual_limits};
+use crate::disk::Durable;
+use crate::subject::{Registers, Setup, Subject};
+use base::{NodeId, Rng, Time, Zxid};
+use broadcast::{Order, Output};
+use raft::{Configuration, Limits, PEERS};
+use std::collections::BTreeMap;
+use std::time::Duration;
+use totem::Timing;
+use totem::replica::{self, Config, EPOCH, HISTORY, RING, Replica};
+
+/// The engine with the parameters that a seed has drawn.
+#[derive(Clone, Debug)]
+pub struct TotemSubject {
+    initial: Configuration,
+    limits: Limits,
+    /// The largest packet and the window, in bytes.
+    sizes: (usize, usize),
+}
+
+impl Subject for TotemSubject {
+    type Engine = Replica;
+    const NAME: &'static str = "totem";
+    const ORDER: Order = Order::Requests;
+    /// An entry that was never decided can be replaced by another one with the same zxid.
+    const UNIQUE_PLACES: bool = false;
+    const SAYS_FAREWELL: bool = true;
+    const LOST_FOR_EVER: bool = true;
+
+    fn draw(setup: &Setup, rng: &mut Rng) -> TotemSubject {
+        let election_timeout = Duration::from_millis(*rng.pick(&[200, 800, 2000]));
+        let limits = Limits {
+            election_timeout,
+            heartbeat: election_timeout / *rng.pick(&[4, 10]),
+            connect_retry: election_timeout / 10,
+            opening: election_timeout * 4,
+            snapshot_patience: election_timeout * 10,
+            append_size_max: *rng.pick(&[1, 300, 1 << 20]),
+            recent_entries: *rng.pick(&[1, 3, 20, 500]),
+            ..Limits::default()
+        };
+        let sizes = *rng.pick(&[(400, 4000), (1344, 128 << 10), USUAL_SIZES]);
+        TotemSubject { initial: configuration(setup), limits, sizes }
+    }
+
+    fn usual(setup: &Setup) -> TotemSubject {
+        TotemSubject { initial: configuration(setup), limits: usual_limits(), sizes: USUAL_SIZES }
+    }
+
+    fn recover(
+        &self,
+        node: NodeId,
+        durable: &Durable,
+        now: Time,
+        rng: &mut Rng,
+        out: &mut Vec<Output>,
+    ) -> Replica {
+        let mut config = Config::new(node, 1, self.initial.clone());
+        (config.limits, config.timing) = (self.limits, Timing::of(self.patience()));
+        (config.sizes.datagram, config.sizes.window) = self.sizes;
+        config.listen = [Setup::address(node, PEERS)].into();
+        let register = |name| durable.registers.get(name).copied().unwrap_or(0);
+        let found = replica::Durable {
+            ring: register(RING),
+            epoch: register(EPOCH),
+            history: register(HISTORY).cast_unsigned(),
+            bases: durable.bases.clone(),
+            slots: durable.slots.clone(),
+            applied: self.replayed(durable),
+            is_lost: durable.lost,
+        };
+        Replica::recover(config, found, BTreeMap::new(), rng.fork(), now, out)
+            .expect("the simulated disk does not damage data")
+    }
+
+    /// The time after which the token is lost, as a server has it.
+    fn patience(&self) -> Duration {
+        self.limits.election_timeout / 2
+    }
+
+    /// A member that has held the others up is kept out for a quarter of this.
+    fn settles_within(&self) -> Duration {
+        self.patience() * 200
+    }
+
+    /// The log does not say which of its entries are decided, so the state begins as its snapshot.
+    fn replayed(&self, durable: &Durable) -> Zxid {
+        durable.snapshot.map_or(Zxid::ZERO, |(at, _)| at)
+    }
+
+    /// A ring takes the history of the latest epoch, and of these the longest.
+    fn rank(&self, registers: &Registers, last: Zxid) -> Option<(i64, Zxid)> {
+        Some((epoch(registers), last))
+    }
+
+    fn periods(&self, registers: &Registers) -> Option<(i64, i64)> {
+        Some((epoch(registers), epoch(registers)))
+    }
+
+    fn describe(&self) -> String {
+        format!("{:?} packet and window {:?}", self.limits, self.sizes)
+    }
+}
+
+fn epoch(registers: &Registers) -> i64 {
+    registers.get(EPOCH).copied().unwrap_or(0)
+}
+
+/// Those of a ring that connections carry.
+const USUAL_SIZES: (usize, usize) = (64 << 10, 4 << 20);
