@@ -82,6 +82,8 @@ pub struct Replica {
     phase: Phase,
     /// The ring whose messages are being handled. [`Ring::id`] may be a later one by then.
     here: (RingId, Vec<NodeId>),
+    /// Whether that ring has stopped in an epoch, and no other one has begun.
+    is_without_ring: bool,
     /// How often the members of this ring have begun to report.
     round: u16,
     /// What the ring has delivered, and the disk and the others do not have yet.
@@ -119,7 +121,7 @@ enum Timer {
     Listen,
     /// The first voter is told which sessions live.
     Heartbeat,
-    /// Without an epoch for so long, the service is told that there is no quorum.
+    /// Without a ring or an epoch for so long, the service is told that there is no quorum.
     Patience,
     /// A state that this member needs does not come.
     Fetch,
@@ -182,6 +184,7 @@ impl Replica {
             is_lost,
             phase: Phase::Apart,
             here: Default::default(),
+            is_without_ring: false,
             round: 0,
             placing: Placing::default(),
             proposed: VecDeque::new(),
@@ -266,6 +269,7 @@ impl Replica {
             contract::Output::Confirmed { number } => self.confirmed(now, number, out),
             contract::Output::Transitional { .. } => self.part(now, "the ring is broken", out),
             contract::Output::Regular { ring, members } => self.meet(now, ring, members),
+            contract::Output::Event(Event::Gathering { .. }) => self.ring_stands(now),
             contract::Output::Event(event) => note(&event, out),
         }
     }

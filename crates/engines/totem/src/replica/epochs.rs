@@ -52,6 +52,21 @@ pub(super) struct Epoch {
 }
 
 impl Replica {
+    /// The ring has stopped, and the next one may be long in coming. The others can go on without this
+    /// member meanwhile and end its clients' sessions, so it must not keep these clients for long.
+    pub(super) fn ring_stands(&mut self, now: Time) {
+        if matches!(self.phase, Phase::Primary(_)) && !self.is_without_ring {
+            self.is_without_ring = true;
+            self.timers.set(Timer::Patience, now + self.config.limits.election_timeout);
+        }
+    }
+
+    /// The epoch in which this member serves.
+    pub(super) fn serving_epoch(&self) -> Option<&Epoch> {
+        let Phase::Primary(epoch) = &self.phase else { return None };
+        Some(epoch).filter(|_| !(self.is_without_ring && self.view == View::WithoutQuorum))
+    }
+
     /// The ring is broken: until the next one has begun an epoch, nothing is decided.
     pub(super) fn part(&mut self, now: Time, why: &str, out: &mut Vec<Output>) {
         if let Phase::Primary(epoch) = &self.phase {
@@ -64,7 +79,7 @@ impl Replica {
 
     /// A ring has begun.
     pub(super) fn meet(&mut self, now: Time, ring: RingId, members: Vec<NodeId>) {
-        self.here = (ring, members);
+        (self.here, self.is_without_ring) = ((ring, members), false);
         self.placing = Default::default();
         self.round = 0;
         self.report(now);
@@ -349,6 +364,9 @@ impl Replica {
         tell(Ensemble::Established { epoch: epoch.number.cast_signed(), supporters }, out);
         self.phase = Phase::Primary(epoch);
         self.say(View::Primary { last: self.log.last_at() }, out);
+        if !self.ring.is_operational() {
+            self.ring_stands(now); // it broke before its last messages were handled
+        }
         self.ask_anew(now);
         self.change_members(now);
     }

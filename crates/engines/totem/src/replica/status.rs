@@ -44,11 +44,13 @@ impl Replica {
     pub fn status(&self) -> Status {
         let role = match &self.phase {
             _ if self.is_silent => Role::Silent,
-            Phase::Primary(_) => Role::Primary,
+            Phase::Primary(_) if self.serving_epoch().is_some() => Role::Primary,
             Phase::Apart if self.ring.is_operational() => Role::Minority,
-            Phase::Apart | Phase::Reporting(_) | Phase::Filling(_) | Phase::Behind(_) => {
-                Role::Looking
-            }
+            Phase::Primary(_)
+            | Phase::Apart
+            | Phase::Reporting(_)
+            | Phase::Filling(_)
+            | Phase::Behind(_) => Role::Looking,
         };
         Status {
             me: self.config.me,
@@ -77,10 +79,7 @@ impl Replica {
     /// The member that proposes what time brings, while there is an epoch.
     #[must_use]
     pub fn first_voter(&self) -> Option<NodeId> {
-        match &self.phase {
-            Phase::Primary(epoch) => epoch.first_voter,
-            Phase::Apart | Phase::Reporting(_) | Phase::Filling(_) | Phase::Behind(_) => None,
-        }
+        self.serving_epoch()?.first_voter
     }
 
     /// The last position that is decided.

@@ -22,6 +22,23 @@ fn s46_a_ring_of_a_minority_decides_nothing() {
     room.assert_all(&["a", "b", "c"]);
 }
 
+#[test]
+fn a_member_that_finds_no_ring_stops_serving() {
+    let mut room = Room::empty(&[1, 2, 3], &[]);
+    room.setup.timing.consensus = ms(10_000);
+    (1..=3).for_each(|id| room.start(id));
+    room.elect();
+    let ring = room.status(3).ring;
+    room.isolate(3);
+    room.run(room.setup.timing.token * 2);
+    assert_eq!(room.status(3).role, Role::Primary, "its clients need not notice a short pause");
+    room.run(room.setup.limits.election_timeout);
+    assert_eq!((room.status(3).ring, room.status(3).role), (ring, Role::Looking));
+    assert_eq!(room.members[&3].view, View::WithoutQuorum);
+    room.heal();
+    decide(&mut room, 3, "a");
+}
+
 /// Member 1 has the token when it is cut off, and logs three entries. The others decide one.
 fn with_void_tail() -> (Room, Vec<broadcast::Context>) {
     let mut room = with_items(3, &["a"]);
