@@ -119,8 +119,8 @@ struct Batch {
 
 impl Counter {
     fn build() -> Result<Counter> {
-        let status = Command::new("cargo")
-            .args(["build", "--quiet", "--release", "--package", "quorate", "--package", "counts"])
+        let status = tree::command("cargo")
+            .args(["build", "--quiet", "--release", "--package", "counts"])
             .status()?;
         if !status.success() {
             bail!("crates/proofs/counts does not build");

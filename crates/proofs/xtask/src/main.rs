@@ -39,7 +39,7 @@ fn run(args: &[&str]) -> Result<()> {
         ["quotes"] => quotes::write(),
         ["package", args @ ..] => package::run(args),
         _ => bail!(
-            "tasks: ci [--no-install] [--only STEP | --from STEP], tidy, mutants [NAME ...], counts [--update] [NAME ...], readers [--scale], compat, quotes, package [--binary PATH]"
+            "tasks: ci [--no-install] [--full] [--only STEP | --from STEP], tidy, mutants [NAME ...], counts [--update] [NAME ...], readers [--scale], compat, quotes, package [--binary PATH]"
         ),
     }
 }

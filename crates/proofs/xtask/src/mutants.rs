@@ -169,7 +169,7 @@ fn command(words: &str) -> String {
 fn survives(copy: &Path, command: &str) -> Result<bool> {
     // The time of the build must not count, or a slow one would pass for a mutant that loops.
     let build = command.replacen("--max-fail 1:immediate", "--no-run", 1);
-    let status = Command::new("sh")
+    let status = tree::command("sh")
         .args(["-c", &format!("{build} && timeout {SECONDS_MAX} {command}")])
         .current_dir(copy)
         .env("CARGO_TARGET_DIR", copy.with_file_name("build"))

@@ -6,6 +6,7 @@
 
 mod notices;
 
+use crate::tree;
 use anyhow::{Context, Result, bail};
 use std::fs::{self, Permissions};
 use std::os::unix::fs::{PermissionsExt, symlink};
@@ -37,7 +38,7 @@ pub(crate) fn run(args: &[&str]) -> Result<()> {
 
 fn build(epoch: &str) -> Result<PathBuf> {
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
-    let mut command = Command::new(cargo);
+    let mut command = tree::command(cargo);
     command.args(["build", "--release", "--locked", "-p", "quorate"]);
     output(command.env("SOURCE_DATE_EPOCH", epoch))?;
     let target =

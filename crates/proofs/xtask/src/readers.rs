@@ -7,6 +7,7 @@
 //! taken in pairs, since processors fetch them so. With `--scale` the same test measures the time
 //! of two readers against one.
 
+use crate::tree;
 use anyhow::{Context, Result, bail};
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader};
@@ -28,7 +29,7 @@ pub(crate) fn run(args: &[&str]) -> Result<()> {
 }
 
 fn scale() -> Result<()> {
-    let status = Command::new("cargo")
+    let status = tree::command("cargo")
         .args(["test", "--quiet", "--release", "--package", "server", "--lib", TEST])
         .args(["--", "--nocapture"])
         .env("QUORATE_READERS", "scale")
@@ -79,7 +80,7 @@ fn lines() -> Result<()> {
 /// The program with the server's own tests. It is built like all tests, so mostly it exists
 /// already.
 fn server_tests() -> Result<String> {
-    let output = Command::new("cargo")
+    let output = tree::command("cargo")
         .args(["test", "--quiet", "--workspace", "--lib", "--no-run", "--message-format=json"])
         .stderr(Stdio::inherit())
         .output()?;

@@ -1,7 +1,9 @@
 //! The project's files, for all tasks.
 
 use anyhow::{Context, Result};
+use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 /// The folder with the manifest of the workspace.
 pub(crate) fn root() -> PathBuf {
@@ -12,6 +14,20 @@ pub(crate) fn root() -> PathBuf {
 /// The folder in which cargo builds.
 pub(crate) fn target() -> PathBuf {
     std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| "target".into(), PathBuf::from)
+}
+
+/// A program that runs cargo. It does not get the variables by which cargo describes this package to
+/// it: the build script of `ring` watches them, so all above that crate would be built again whenever a
+/// person runs cargo between two tasks.
+pub(crate) fn command(program: impl AsRef<OsStr>) -> Command {
+    let mut command = Command::new(program);
+    for (name, _) in std::env::vars_os() {
+        let begins = |prefix: &str| name.as_encoded_bytes().starts_with(prefix.as_bytes());
+        if begins("CARGO_PKG_") || begins("CARGO_MANIFEST_") {
+            command.env_remove(&name);
+        }
+    }
+    command
 }
 
 /// All files below `dir` whose names end with `suffix`, sorted, without the results of builds.
