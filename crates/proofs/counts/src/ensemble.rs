@@ -231,7 +231,7 @@ fn broadcasting<E: Engine + 'static>(start: Start<E>, together: usize) -> Box<dy
         let next = |number| {
             at = at.next();
             let item = items.slice(number * DATA.len()..(number + 1) * DATA.len());
-            Proposal { context: Context(0), at, item }
+            Proposal { context: Context(at.0.cast_unsigned()), at, item }
         };
         (turns.next().expect("one leads"), (0..together).map(next).collect())
     };
