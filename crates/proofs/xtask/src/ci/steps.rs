@@ -32,9 +32,12 @@ pub(super) enum Company {
     /// Steps that build without running much, and known defects, each of which builds little and
     /// then runs one test.
     Builders,
-    /// Foreign clients, tools and test suites. They mostly wait: for processes to start, for
-    /// sessions to expire, and for servers to return.
+    /// Foreign clients and tools. They wait much: for processes to start, for sessions to expire, and
+    /// for servers to return.
     Clients,
+    /// Runs of kazoo's tests, which mostly wait. Some allow 200 ms for several writes, and miss that
+    /// beside JVMs that start.
+    Kazoo,
 }
 
 /// How much the gate does.
@@ -83,6 +86,7 @@ pub(super) fn all(extent: Extent) -> Vec<Step> {
         alone("sites", "interop/sites \"$QUORATE_BIN\""),
     ]);
     steps.extend(clients());
+    steps.extend(kazoo());
     let loads = "get-50x1,set-50x1,get-16x32,get-rate,wrong";
     let docs = "cargo doc --quiet --workspace --no-deps --document-private-items";
     // Asking for one of the binary's tests builds the binary, and only what the feature changes.
@@ -132,10 +136,6 @@ fn clients() -> Vec<Step> {
     let python =
         |folder| format!("\"${{QUORATE_CACHE:-$HOME/.cache/quorate}}/{folder}/bin/python\"");
     let pytest = format!("{} -m pytest -q -p no:cacheprovider", python("kazoo-suite/venv-2.11.0"));
-    let kazoo = |name, engine, ports| {
-        let serve = serve(&format!("--engine {engine} "));
-        client(name, &format!("ZOOKEEPER_PORT_OFFSET={ports} interop/kazoo --ensemble {serve}"))
-    };
     vec![
         client("tours", &format!("interop/tours/serve {}", serve(""))),
         client("toolkits", "interop/toolkits \"$QUORATE_BIN\""),
@@ -145,11 +145,21 @@ fn clients() -> Vec<Step> {
         client("balancers", "interop/balancers \"$QUORATE_BIN\""),
         client("package", "packaging/test \"$QUORATE_BIN\""),
         client("pytest", &format!("PYTHONPATH=python {pytest} python")),
-        client("kazoo", &format!("interop/kazoo {}", serve(""))),
-        client("kazoo-ensemble", &format!("interop/kazoo --ensemble {}", serve(""))),
-        kazoo("kazoo-raft", "raft", 22000),
-        kazoo("kazoo-paxos", "paxos", 24000),
-        kazoo("kazoo-totem", "totem", 26000),
+    ]
+}
+
+fn kazoo() -> Vec<Step> {
+    let ensemble = |name, flags, ports| {
+        let line =
+            format!("ZOOKEEPER_PORT_OFFSET={ports} interop/kazoo --ensemble {}", serve(flags));
+        step(Company::Kazoo, name, line)
+    };
+    vec![
+        step(Company::Kazoo, "kazoo", format!("interop/kazoo {}", serve(""))),
+        ensemble("kazoo-ensemble", "", 21000),
+        ensemble("kazoo-raft", "--engine raft ", 22000),
+        ensemble("kazoo-paxos", "--engine paxos ", 24000),
+        ensemble("kazoo-totem", "--engine totem ", 26000),
     ]
 }
 
