@@ -87,7 +87,9 @@ pub(super) fn all(extent: Extent) -> Vec<Step> {
     ]);
     steps.extend(clients());
     steps.extend(kazoo());
-    let loads = "get-50x1,set-50x1,get-16x32,get-rate,wrong";
+    // Latencies at a fixed rate hold the generator's own time, so only those of the release must agree.
+    let at_rate = if extent == Extent::Full { ",get-rate" } else { "" };
+    let loads = format!("get-50x1,set-50x1,get-16x32,wrong{at_rate}");
     let docs = "cargo doc --quiet --workspace --no-deps --document-private-items";
     // Asking for one of the binary's tests builds the binary, and only what the feature changes.
     let kerberos = "cargo test --quiet --workspace --features quorate/kerberos --test serve --no-run \
