@@ -27,6 +27,18 @@ fn s45_after_a_power_loss_any_majority_has_what_was_applied() {
     }
 }
 
+#[test]
+fn nobody_applies_an_item_before_all_disks_have_it() {
+    let mut room = with_items(3, &["a"]);
+    room.hold_disk(3);
+    room.propose(1, &["b"]);
+    room.run(ms(100));
+    room.assert_all(&["a"]);
+    room.release_disk(3);
+    room.run(ms(100));
+    room.assert_all(&["a", "b"]);
+}
+
 /// Member 3 gets the history from member 1, and then only member 2 is left beside it. If member 3 had
 /// the new epoch without all of the history, its shorter log would count.
 #[test]
