@@ -10,6 +10,8 @@ use std::io::{self, BufReader, Read};
 pub(super) struct Source<F> {
     stream: Stream<F>,
     window: Vec<u8>,
+    /// How many bytes of the window were read. The rest is room for the next read.
+    filled: usize,
     /// The stream's offset of the window's first byte.
     window_at: u64,
     /// How many bytes of the window were taken.
@@ -38,6 +40,7 @@ impl<F: DiskFile> Source<F> {
         Ok(Source {
             stream,
             window: Vec::new(),
+            filled: 0,
             window_at: 0,
             done: 0,
             hashed: 0,
@@ -53,7 +56,7 @@ impl<F: DiskFile> Source<F> {
 
     /// The bytes in memory from the position on.
     pub(super) fn ready(&self) -> &[u8] {
-        &self.window[self.done..]
+        &self.window[self.done..self.filled]
     }
 
     /// The `size` bytes before the position; the window still holds them.
@@ -79,26 +82,32 @@ impl<F: DiskFile> Source<F> {
             return Ok(true);
         }
         self.checksum();
-        self.window.drain(..self.done);
+        self.window.copy_within(self.done..self.filled, 0);
+        self.filled -= self.done;
         self.window_at += self.done as u64;
         (self.done, self.hashed) = (0, 0);
-        while self.window.len() < size && !self.ended {
+        while self.filled < size && !self.ended {
             self.read_chunk()?;
         }
-        Ok(self.window.len() >= size)
+        Ok(self.filled >= size)
     }
 
     fn read_chunk(&mut self) -> io::Result<()> {
-        let have = self.window.len();
-        self.window.resize(have + CHUNK_SIZE, 0);
-        let target = &mut self.window[have..];
+        let end = self.filled + CHUNK_SIZE;
+        if self.window.is_empty() {
+            // `resize` would write the zeros one by one in a build with little optimization.
+            self.window = vec![0; end];
+        } else if self.window.len() < end {
+            self.window.resize(end, 0);
+        }
+        let target = &mut self.window[self.filled..end];
         let read = match &mut self.stream {
             Stream::Plain(stream) => stream.read(target),
             Stream::Gzip(stream) => stream.read(target),
             Stream::Snappy(stream) => stream.read(target),
-        };
-        self.window.truncate(have + read.as_ref().map_or(0, |read| *read));
-        self.ended = read? == 0;
+        }?;
+        self.filled += read;
+        self.ended = read == 0;
         Ok(())
     }
 }
