@@ -38,6 +38,8 @@ async fn time_passes_at_once() {
     while client.subscribe().borrow().state != State::Expired {
         server.network().refuse(true);
         server.network().cut();
+        let is_cut = |state| matches!(state, State::Suspended | State::Expired);
+        client.subscribe().wait_for(|status| is_cut(status.state)).await.unwrap();
         server.skip(Duration::from_mins(1)).unwrap();
         server.network().refuse(false);
         let _ = client.sync("/").await;

@@ -104,6 +104,28 @@ impl Ensemble {
         }
     }
 
+    /// Asks a member to remove itself, and returns the new configuration. Over Totem the member may
+    /// learn of its removal from the others first. It then closes the connection, and the client
+    /// reads the outcome at another member, as docs/ensembles.md says.
+    fn remove_at_itself(&self, id: usize) -> String {
+        let leaving = id.to_string();
+        if let Some(answer) = try_change_by(&mut self.client(id), [None, Some(&leaving), None]) {
+            return answer.unwrap();
+        }
+        let file = fs::read_to_string(self.file(id)).unwrap();
+        assert!(file.contains("engine=totem"), "member {id} did not answer");
+        let until = Instant::now() + PATIENCE;
+        loop {
+            let config = self.client(id % 4 + 1).try_get("/zookeeper/config", false);
+            let text = config.map(|config| String::from_utf8(config.unwrap()).unwrap());
+            if let Some(text) = text.filter(|text| !text.contains(&format!("server.{id}="))) {
+                return text;
+            }
+            assert!(Instant::now() < until, "member {id} is not removed");
+            std::thread::sleep(PAUSE);
+        }
+    }
+
     /// The id of the leader, as soon as there is one.
     fn leader(&self, ids: &[usize]) -> usize {
         let leads = |id: &&usize| word(self.address(**id), b"srvr").contains("Mode: leader\n");
@@ -145,20 +167,25 @@ fn change_to(client: &mut Client, members: &str) -> Result<String, i32> {
 
 /// Who joins, who leaves, or all members.
 fn change_by(client: &mut Client, texts: [Option<&str>; 3]) -> Result<String, i32> {
-    let answer = client.call(OpCode::Reconfig, |out| {
+    try_change_by(client, texts).expect("an answer")
+}
+
+/// The same; `None` if the server closes the connection instead of answering.
+fn try_change_by(client: &mut Client, texts: [Option<&str>; 3]) -> Option<Result<String, i32>> {
+    let answer = client.try_call(OpCode::Reconfig, |out| {
         for text in texts {
             jute::put_buffer(out, text.map(str::as_bytes));
         }
         jute::put_long(out, -1);
-    });
+    })?;
     if answer.header.err != 0 {
-        return Err(answer.header.err);
+        return Some(Err(answer.header.err));
     }
     let mut body = Reader::new(&answer.body);
     let text = String::from_utf8(body.buffer().unwrap().unwrap().to_vec()).unwrap();
     let stat = Stat::decode(&mut body).unwrap();
     assert!(text.ends_with(&format!("\nversion={:x}", stat.mzxid)), "{text}");
-    Ok(text)
+    Some(Ok(text))
 }
 
 #[test]
@@ -229,7 +256,7 @@ fn changes_through_joint_configurations(engine: &str) {
 
     // The leader leaves, and hands over.
     let leader = ensemble.leader(&[1, 2, 3, 4]);
-    let left = change(&mut ensemble.client(leader), None, Some(&leader.to_string())).unwrap();
+    let left = ensemble.remove_at_itself(leader);
     assert!(!left.contains(&format!("server.{leader}=")), "{left}");
     let rest: Vec<usize> = (1..=4).filter(|id| *id != leader).collect();
     ensemble.have(&rest, &left);
@@ -256,7 +283,7 @@ fn changes_through_joint_configurations(engine: &str) {
 fn leave_move_and_restart(ensemble: &mut Ensemble, leader: usize, next: usize) {
     // A follower leaves.
     let follower = (1..=4).find(|id| *id != next && *id != leader).unwrap();
-    let text = change(&mut ensemble.client(follower), None, Some(&follower.to_string())).unwrap();
+    let text = ensemble.remove_at_itself(follower);
     let rest: Vec<usize> = (1..=4).filter(|id| *id != follower).collect();
     ensemble.have(&rest, &text);
     let refused = change(&mut ensemble.client(next), Some("server.9=127.0.0.1:1:2"), None);

@@ -54,7 +54,7 @@ fn the_transport_is_changed_one_server_at_a_time() {
     for index in 0..3 {
         ensemble.stop(index);
         ensemble.start_one(index);
-        ensemble.await_all();
+        ensemble.await_whole_ring();
         (0..3).for_each(|at| ensemble.write(at, &format!("/{index}-{at}"), &[7; 100_000]));
     }
     for index in 0..3 {
@@ -111,6 +111,16 @@ fn garbage_and_other_keys_are_counted_and_keys_change_without_a_restart() {
 }
 
 impl Ensemble {
+    /// Waits until all three serve in one ring. While smaller rings merge, each member may be seen
+    /// serving although one of them is about to be left out for a moment.
+    fn await_whole_ring(&self) {
+        let until = Instant::now() + PATIENCE;
+        while !self.ask(self.await_all().0, b"mntr").contains("zk_synced_followers\t2\n") {
+            assert!(Instant::now() < until, "the ring lacks a member");
+        }
+        self.await_all();
+    }
+
     /// Creates a node at one member, and reads it at the next.
     fn write(&self, index: usize, path: &str, data: &[u8]) {
         assert_eq!(Client::open(self.members[index].address).create(path, data), 0);
