@@ -271,7 +271,10 @@ fn changes_through_joint_configurations(engine: &str) {
     let voter = ensemble.lines[leader - 1].clone();
     let voting = change(&mut ensemble.client(next), Some(&voter), None).unwrap();
     ensemble.have(&[1, 2, 3, 4], &voting);
-    assert!(word(ensemble.address(leader), b"srvr").contains("Mode: follower\n"));
+    // Over Totem the voter with the smallest id leads again as soon as a new ring forms.
+    let told = word(ensemble.address(leader), b"srvr");
+    let leads_again = engine == "totem" && leader == 1 && told.contains("Mode: leader\n");
+    assert!(told.contains("Mode: follower\n") || leads_again, "{told}");
 
     let groups = format!("{}\ngroup.1=1:2:3", ensemble.lines[..3].join("\n"));
     let refused = change_to(&mut ensemble.client(next), &groups);
