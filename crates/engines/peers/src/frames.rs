@@ -43,6 +43,7 @@ pub fn frame_len(bytes: &[u8], max: usize) -> Result<Option<usize>, &'static str
 ///
 /// # Errors
 /// If the checksum is wrong.
+#[inline]
 pub fn body(frame: &Bytes) -> Result<&[u8], &'static str> {
     let (header, body) = frame.split_at_checked(HEADER).ok_or(SHORT)?;
     let crc = u32::from_le_bytes([header[4], header[5], header[6], header[7]]);

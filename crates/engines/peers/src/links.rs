@@ -268,6 +268,7 @@ impl Links {
     }
 
     /// Takes bytes that came on a connection, cut anywhere.
+    #[inline]
     pub fn push(&mut self, id: LinkId, bytes: Bytes) {
         if let Some(link) = self.links.get_mut(&id) {
             link.inbound.push(bytes);
@@ -427,6 +428,7 @@ impl Links {
     }
 
     /// Hands the host what is to be sent on all connections.
+    #[inline]
     pub fn flush_all(&mut self, out: &mut Vec<Output>) {
         if std::mem::take(&mut self.is_unsent) {
             self.links.iter_mut().for_each(|(id, link)| flush(*id, link, out));

@@ -252,6 +252,7 @@ impl Log {
     }
 
     /// The configuration in force, and the entry that brought it.
+    #[inline]
     pub fn configuration(&self) -> (u64, &Arc<Configuration>) {
         let (index, configuration) = self.configurations.back().expect("the base has one");
         (*index, configuration)

@@ -340,6 +340,11 @@ impl<S: Subject> World<S> {
         let node = member.host.node.0;
         lines.iter().for_each(|line| self.note(node, line));
         step?;
+        self.perform_all(index, effects)
+    }
+
+    /// Not part of [`Self::with`], which is compiled once for each closure.
+    fn perform_all(&mut self, index: usize, mut effects: Vec<Effect>) -> Step {
         let member = &mut self.members[index];
         self.logs[index] = member.host.disk.live.tip().1;
         for effect in effects.drain(..) {

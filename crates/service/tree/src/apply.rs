@@ -399,6 +399,7 @@ impl Tree {
     }
 
     /// Replaces a node's data; answers with how many bytes more there are.
+    #[inline]
     fn replace_data(&mut self, node: u32, data: Option<&[u8]>) -> i64 {
         self.keep_past(node);
         let old = self.nodes.set_data(node, data) as u64;

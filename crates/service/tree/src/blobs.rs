@@ -100,6 +100,7 @@ impl Blobs {
     }
 
     /// What stands at `place`.
+    #[inline]
     pub(crate) fn get(&self, place: u32) -> Blob<'_> {
         let bytes = self.slot(place);
         let (flagged, mut at) = read_varint(bytes);

@@ -38,6 +38,7 @@ pub enum Results {
 impl Results {
     /// The first error, or 0.
     #[must_use]
+    #[inline]
     pub fn err(&self) -> i32 {
         self.ops().iter().map(|result| result.err).find(|err| *err != 0).unwrap_or(0)
     }

@@ -170,6 +170,7 @@ impl Digests {
     }
 
     /// Replaces a node's digest.
+    #[inline]
     pub(crate) fn set(&mut self, node: u32, digest: u32) {
         if !self.enabled {
             return;

@@ -74,6 +74,7 @@ impl Tree {
     }
 
     /// The node at `path`, by the hint if that still says anything.
+    #[inline]
     pub(crate) fn find_foreseen(&mut self, path: &str, foreseen: Option<Foreseen>) -> Option<u32> {
         self.by_hint(path, foreseen).or_else(|| self.with_near(|t, near| t.find_near(path, near)))
     }

@@ -118,6 +118,7 @@ impl Nodes {
         &self.records[node]
     }
 
+    #[inline]
     pub(crate) fn record_mut(&mut self, node: u32) -> &mut Record {
         &mut self.records[node]
     }
@@ -302,6 +303,7 @@ impl Nodes {
         }
     }
 
+    #[inline]
     pub(crate) fn stat(&self, node: u32) -> StatPersisted {
         let record = &self.records[node];
         let (cversion, pzxid) =

@@ -131,22 +131,26 @@ impl Tree {
 
     /// The data; `None` is null.
     #[must_use]
+    #[inline]
     pub fn data(&self, node: NodeIndex) -> Option<&[u8]> {
         self.nodes.blob(node.0).data
     }
 
     /// The stat as clients see it.
     #[must_use]
+    #[inline]
     pub fn stat(&self, node: NodeIndex) -> Stat {
         let blob = self.nodes.blob(node.0);
         self.stat_with(node.0, blob.owner, data_size(blob.data) as i32)
     }
 
     /// As [`Tree::stat`], for a caller that knows how long the data is.
+    #[inline]
     pub(crate) fn stat_of_length(&self, node: u32, data_length: i32) -> Stat {
         self.stat_with(node, self.nodes.owner(node), data_length)
     }
 
+    #[inline]
     fn stat_with(&self, node: u32, owner: i64, data_length: i32) -> Stat {
         let record = self.nodes.record(node);
         let family = self.nodes.family(node);
@@ -170,6 +174,7 @@ impl Tree {
 
     /// The stat as it is stored, and as it goes into the digest.
     #[must_use]
+    #[inline]
     pub fn stat_persisted(&self, node: NodeIndex) -> StatPersisted {
         self.nodes.stat(node.0)
     }

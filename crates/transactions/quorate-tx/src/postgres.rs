@@ -7,6 +7,7 @@ use crate::{Advice, BranchName, Failure, Found, Prepared, Resource};
 use atomic_commit::Outcome;
 use std::fmt;
 use std::ops::Deref;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -97,7 +98,14 @@ impl Postgres {
         })
     }
 
-    async fn connect(&self) -> Result<Link, tokio_postgres::Error> {
+    /// Boxed, or each crate that awaits it would compile the driver's whole handshake again.
+    fn connect(
+        &self,
+    ) -> Pin<Box<dyn Future<Output = Result<Link, tokio_postgres::Error>> + Send + '_>> {
+        Box::pin(self.new_link())
+    }
+
+    async fn new_link(&self) -> Result<Link, tokio_postgres::Error> {
         let client = match &self.shared.tls {
             Some(tls) => {
                 open(self.shared.config.clone().ssl_mode(SslMode::Require), tls.clone()).await?

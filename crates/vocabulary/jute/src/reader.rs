@@ -65,6 +65,7 @@ impl<'a> Reader<'a> {
     ///
     /// # Errors
     /// [`Error::Truncated`].
+    #[inline]
     pub fn take(&mut self, n: usize) -> Result<&'a [u8], Error> {
         if n > self.rest.len() {
             return Err(Error::Truncated { missing: n - self.rest.len() });
@@ -88,6 +89,7 @@ impl<'a> Reader<'a> {
     ///
     /// # Errors
     /// [`Error::Truncated`].
+    #[inline]
     pub fn int(&mut self) -> Result<i32, Error> {
         Ok(i32::from_be_bytes(self.array()?))
     }
@@ -96,6 +98,7 @@ impl<'a> Reader<'a> {
     ///
     /// # Errors
     /// [`Error::Truncated`].
+    #[inline]
     pub fn long(&mut self) -> Result<i64, Error> {
         Ok(i64::from_be_bytes(self.array()?))
     }
@@ -104,6 +107,7 @@ impl<'a> Reader<'a> {
     ///
     /// # Errors
     /// [`Error::Truncated`].
+    #[inline]
     pub fn bool(&mut self) -> Result<bool, Error> {
         Ok(self.array::<1>()?[0] != 0)
     }
@@ -112,6 +116,7 @@ impl<'a> Reader<'a> {
     ///
     /// # Errors
     /// [`Error::Truncated`], [`Error::BadLength`].
+    #[inline]
     pub fn buffer(&mut self) -> Result<Option<&'a [u8]>, Error> {
         let length = self.int()?;
         if length == -1 {
@@ -138,6 +143,7 @@ impl<'a> Reader<'a> {
     ///
     /// # Errors
     /// [`Error::Truncated`].
+    #[inline]
     pub fn count(&mut self, element_size_min: usize) -> Result<Option<usize>, Error> {
         let count = self.int()?;
         if count == -1 {

@@ -24,12 +24,14 @@ pub struct RequestHeader {
 }
 
 impl<'a> Decode<'a> for RequestHeader {
+    #[inline]
     fn decode(r: &mut Reader<'a>) -> Result<Self, Error> {
         Ok(RequestHeader { xid: r.int()?, op: r.int()? })
     }
 }
 
 impl Encode for RequestHeader {
+    #[inline]
     fn encode(&self, out: &mut Vec<u8>) {
         Writer::new(out).int(self.xid).int(self.op);
     }
@@ -50,12 +52,14 @@ pub struct ReplyHeader {
 }
 
 impl<'a> Decode<'a> for ReplyHeader {
+    #[inline]
     fn decode(r: &mut Reader<'a>) -> Result<Self, Error> {
         Ok(ReplyHeader { xid: r.int()?, zxid: r.long()?, err: r.int()? })
     }
 }
 
 impl Encode for ReplyHeader {
+    #[inline]
     fn encode(&self, out: &mut Vec<u8>) {
         put_int(out, self.xid);
         put_long(out, self.zxid);

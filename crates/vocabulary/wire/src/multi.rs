@@ -17,6 +17,7 @@ pub struct MultiHeader {
 pub const MULTI_END: MultiHeader = MultiHeader { op: -1, done: true, err: -1 };
 
 impl<'a> Decode<'a> for MultiHeader {
+    #[inline]
     fn decode(r: &mut Reader<'a>) -> Result<Self, Error> {
         Ok(MultiHeader { op: r.int()?, done: r.bool()?, err: r.int()? })
     }
@@ -50,6 +51,7 @@ impl<'a> MultiIter<'a> {
     ///
     /// # Errors
     /// If the bytes end before the end marker.
+    #[inline]
     pub fn next_op(&mut self) -> Result<Option<i32>, Error> {
         let header = MultiHeader::decode(&mut self.reader)?;
         Ok(if header.done { None } else { Some(header.op) })

@@ -12,6 +12,7 @@ macro_rules! opcodes {
 
             /// The operation with that number.
             #[must_use]
+            #[inline]
             pub const fn from_number(number: i32) -> Option<OpCode> {
                 match number { $($number => Some(OpCode::$name),)* _ => None }
             }

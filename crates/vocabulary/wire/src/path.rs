@@ -62,6 +62,7 @@ fn is_allowed(c: char) -> bool {
 
 /// Splits at the last slash: the parent's path (empty for the root) and the node's name.
 #[must_use]
+#[inline]
 pub fn parent_and_name(path: &str) -> Option<(&str, &str)> {
     // Names are short: this is through before a search for a character has begun.
     let slash = path.bytes().rposition(|byte| byte == b'/')?;

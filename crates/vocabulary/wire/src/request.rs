@@ -5,11 +5,13 @@ use jute::{Decode, Encode, Error, Reader, Writer, put_int, put_long, put_string}
 use std::borrow::Cow;
 
 /// A path that must be there: null is a malformed request.
+#[inline]
 fn path<'a>(r: &mut Reader<'a>) -> Result<Cow<'a, str>, Error> {
     r.string()?.ok_or(Error::BadLength(-1))
 }
 
 /// A path whose absence is an empty one: the operations that look it up, or check its form, first.
+#[inline]
 fn path_or_empty<'a>(r: &mut Reader<'a>) -> Result<Cow<'a, str>, Error> {
     Ok(r.string()?.unwrap_or_default())
 }
@@ -84,6 +86,7 @@ pub struct DeleteRequest<'a> {
 pub type CheckVersionRequest<'a> = DeleteRequest<'a>;
 
 impl<'a> Decode<'a> for DeleteRequest<'a> {
+    #[inline]
     fn decode(r: &mut Reader<'a>) -> Result<Self, Error> {
         Ok(DeleteRequest { path: path(r)?, version: r.int()? })
     }
@@ -146,6 +149,7 @@ pub struct PathWatchRequest<'a> {
 }
 
 impl<'a> Decode<'a> for PathWatchRequest<'a> {
+    #[inline]
     fn decode(r: &mut Reader<'a>) -> Result<Self, Error> {
         Ok(PathWatchRequest { path: path(r)?, watch: r.bool()? })
     }

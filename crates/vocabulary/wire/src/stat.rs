@@ -35,6 +35,7 @@ impl Stat {
 }
 
 impl Encode for Stat {
+    #[inline]
     fn encode(&self, out: &mut Vec<u8>) {
         // In one piece: most replies have a stat, and each append would look for room anew.
         let mut bytes = [0; Stat::SIZE];
@@ -95,6 +96,7 @@ pub struct StatPersisted {
 }
 
 impl Encode for StatPersisted {
+    #[inline]
     fn encode(&self, out: &mut Vec<u8>) {
         Writer::new(out)
             .long(self.czxid)

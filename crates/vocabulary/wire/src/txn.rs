@@ -42,6 +42,7 @@ impl Encode for TxnHeader {
 }
 
 impl<'a> Decode<'a> for TxnHeader {
+    #[inline]
     fn decode(r: &mut Reader<'a>) -> Result<Self, Error> {
         Ok(TxnHeader {
             client_id: r.long()?,
@@ -68,6 +69,7 @@ impl TxnDigest {
 }
 
 impl Encode for TxnDigest {
+    #[inline]
     fn encode(&self, out: &mut Vec<u8>) {
         put_int(out, self.version);
         put_long(out, self.tree as i64);
@@ -75,6 +77,7 @@ impl Encode for TxnDigest {
 }
 
 impl<'a> Decode<'a> for TxnDigest {
+    #[inline]
     fn decode(r: &mut Reader<'a>) -> Result<Self, Error> {
         Ok(TxnDigest { version: r.int()?, tree: r.long()? as u64 })
     }
@@ -352,6 +355,7 @@ fn skim(op: i32, body: &[u8]) -> Result<(), Error> {
     }
 }
 
+#[inline]
 fn path<'a>(r: &mut Reader<'a>) -> Result<Cow<'a, str>, Error> {
     r.string()?.ok_or(Error::BadLength(-1))
 }

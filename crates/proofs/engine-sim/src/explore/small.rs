@@ -224,6 +224,11 @@ where
             all.extend(lines.iter().map(|line| format!("  {} {line}", index + 1)));
         }
         done?;
+        self.perform_all(subject, index, effects)
+    }
+
+    /// Not part of [`Self::with`], which is compiled once for each closure.
+    fn perform_all(&mut self, subject: &S, index: usize, effects: Vec<Effect>) -> Step {
         for effect in effects {
             self.perform(index, effect)?;
         }

@@ -33,6 +33,9 @@ pub use truncate::truncate_log;
 pub(crate) use truncate::{cut, remove_after};
 pub use writer::{LogOptions, TxnLog, padded_size};
 
+use simd_adler32::Adler32;
+use std::sync::LazyLock;
+
 /// checksum and length, before the payload.
 const PREFIX_SIZE: usize = 12;
 /// Ends every record.
@@ -48,6 +51,11 @@ pub fn record_checksum(payload: &[u8]) -> u64 {
     adler32(payload)
 }
 
+#[inline]
 fn adler32(bytes: &[u8]) -> u64 {
-    u64::from(simd_adler32::adler32(&bytes))
+    // A new one asks again which vector instructions the processor has.
+    static EMPTY: LazyLock<Adler32> = LazyLock::new(Adler32::new);
+    let mut sum = EMPTY.clone();
+    sum.write(bytes);
+    u64::from(sum.finish())
 }
