@@ -3,12 +3,15 @@
 //! Errors go to stderr. They say what was wrong and what to do, and the process ends with an exit
 //! code that scripts can use.
 
+#[cfg(feature = "registry")]
 mod agent;
 mod container;
 mod logging;
 mod manual;
 mod migrate;
 mod notify;
+#[cfg(not(all(feature = "registry", feature = "simulator", feature = "transactions")))]
+mod omitted;
 mod pipes;
 mod purge;
 mod scripts;
@@ -41,12 +44,21 @@ enum Command {
     Elect(lock::Elect),
     #[command(hide = true)]
     Held(lock::Held),
+    #[cfg(feature = "registry")]
     Agent(agent::Arguments),
+    #[cfg(not(feature = "registry"))]
+    Agent(omitted::Omitted),
     Ring(rings::Arguments),
+    #[cfg(feature = "transactions")]
     Tx(tx::Tx),
+    #[cfg(not(feature = "transactions"))]
+    Tx(omitted::Omitted),
     Inspect(inspect::Arguments),
     Bench(bench::Arguments),
+    #[cfg(feature = "simulator")]
     Sim(sim::Arguments),
+    #[cfg(not(feature = "simulator"))]
+    Sim(omitted::Omitted),
     TestServer(test_server::Arguments),
     Purge(purge::Arguments),
     Container(container::Arguments),
@@ -76,12 +88,21 @@ fn run(command: Command) -> ExitCode {
         Command::Lock(arguments) => lock::lock(&arguments),
         Command::Elect(arguments) => lock::elect(&arguments),
         Command::Held(arguments) => lock::run_held(&arguments),
+        #[cfg(feature = "registry")]
         Command::Agent(arguments) => agent::run(arguments),
+        #[cfg(not(feature = "registry"))]
+        Command::Agent(_) => omitted::refuse("agent", "registry"),
         Command::Ring(arguments) => rings::run(&arguments),
+        #[cfg(feature = "transactions")]
         Command::Tx(arguments) => tx::run(&arguments),
+        #[cfg(not(feature = "transactions"))]
+        Command::Tx(_) => omitted::refuse("tx", "transactions"),
         Command::Inspect(arguments) => inspect::run(&arguments),
         Command::Bench(arguments) => bench::run(&arguments),
+        #[cfg(feature = "simulator")]
         Command::Sim(arguments) => arguments.run(sim::What::Members),
+        #[cfg(not(feature = "simulator"))]
+        Command::Sim(_) => omitted::refuse("sim", "simulator"),
         Command::TestServer(arguments) => test_server::run(&arguments),
         Command::Purge(arguments) => purge::run(&arguments),
         Command::Container(arguments) => container::run(&arguments),

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "helpers of tests")]
 
+mod configuration;
 mod files;
 mod groups;
 mod output;

@@ -104,11 +104,33 @@ fn a_signal_ends_a_start_that_waits_for_the_disk() {
 
 #[test]
 fn a_tool_whose_reader_has_seen_enough_ends_without_a_complaint() {
-    for tool in [&["bench", "list"][..], &["sim", "engines", "--replay", "1", "--trace"]] {
+    let tools: &[&[&str]] = &[
+        &["bench", "list"],
+        #[cfg(feature = "simulator")]
+        &["sim", "engines", "--replay", "1", "--trace"],
+    ];
+    for tool in tools {
         let (reader, writer) = std::io::pipe().unwrap();
         drop(reader);
         let output = command(tool).stdout(writer).output().unwrap();
         assert_eq!(output.status.code(), Some(0), "{tool:?}");
         assert!(output.stderr.is_empty(), "{}", String::from_utf8_lossy(&output.stderr));
+    }
+}
+
+#[test]
+fn a_command_has_its_help_or_names_the_feature_that_it_lacks() {
+    let optional = [
+        ("agent", "registry", cfg!(feature = "registry")),
+        ("sim", "simulator", cfg!(feature = "simulator")),
+        ("tx", "transactions", cfg!(feature = "transactions")),
+    ];
+    let help = String::from_utf8(command(&["--help"]).output().unwrap().stdout).unwrap();
+    for (name, feature, is_built) in optional {
+        assert_eq!(help.contains(&format!("\n  {name} ")), is_built, "{help}");
+        let output = command(&[name, "--help"]).output().unwrap();
+        let error = String::from_utf8(output.stderr).unwrap();
+        assert_eq!(output.status.code(), Some(if is_built { 0 } else { 2 }), "{error}");
+        assert_eq!(error.contains(&format!("--features {feature}")), !is_built, "{error}");
     }
 }

@@ -1,8 +1,6 @@
 //! Tests how a server reads the files that people have: folders with characters beyond ASCII,
 //! links, and the flags of ZooKeeper's start script.
 
-#![allow(clippy::unwrap_used, reason = "helpers of tests")]
-
 use std::fs;
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
