@@ -14,16 +14,17 @@ async fn until(client: &Client, state: State) {
 }
 
 #[tokio::test]
+#[ignore = "needs ZooKeeper"]
 async fn a_server_without_quorum_serves_reads_until_a_better_one_is_found() {
-    let Some(alone) = Server::member_of(3).await else { return };
-    let Some(whole) = Server::member_of(1).await else { return };
+    let alone = Server::member_of(3).await;
+    let whole = Server::member_of(1).await;
     reads_until_a_better_one_is_found(&alone, &whole).await;
 }
 
 #[tokio::test]
 async fn ours_without_quorum_serves_reads_until_a_better_one_is_found() {
-    let Some(alone) = Server::own_member_of(3).await else { return };
-    let Some(whole) = Server::own_member_of(1).await else { return };
+    let alone = Server::own_member_of(3).await;
+    let whole = Server::own_member_of(1).await;
     reads_until_a_better_one_is_found(&alone, &whole).await;
 }
 
@@ -58,8 +59,9 @@ async fn reads_until_a_better_one_is_found(alone: &Server, whole: &Server) {
 }
 
 #[tokio::test]
+#[ignore = "needs ZooKeeper"]
 async fn members_are_changed_and_the_configuration_is_watched() {
-    let Some(server) = Server::member_of(1).await else { return };
+    let server = Server::member_of(1).await;
     let client = Client::builder(&format!("{}/app", server.hosts)).connect().await.unwrap();
     let (before, _, mut watch) = client.config_watched().await.unwrap();
     let version_of = |config: &[u8]| {
@@ -83,15 +85,19 @@ async fn members_are_changed_and_the_configuration_is_watched() {
 }
 
 #[tokio::test]
-async fn linearizable_reads_are_granted_by_ours_and_refused_by_theirs() {
+async fn linearizable_reads_are_granted_by_ours() {
+    let ours = Server::quorate().await;
+    let client = Client::builder(&ours.hosts).linearizable_reads(true).connect().await.unwrap();
+    assert!(client.exists("/zookeeper").await.unwrap().is_some());
+    assert_eq!(client.who_am_i().await.unwrap().len(), 1, "it is no identity");
+    client.close().await;
+}
+
+#[tokio::test]
+#[ignore = "needs ZooKeeper"]
+async fn linearizable_reads_are_refused_by_theirs() {
     let wanting = |server: &Server| Client::builder(&server.hosts).linearizable_reads(true);
-    if let Some(ours) = Server::quorate().await {
-        let client = wanting(&ours).connect().await.unwrap();
-        assert!(client.exists("/zookeeper").await.unwrap().is_some());
-        assert_eq!(client.who_am_i().await.unwrap().len(), 1, "it is no identity");
-        client.close().await;
-    }
-    let Some(theirs) = Server::reference().await else { return };
+    let theirs = Server::reference().await;
     let refused = wanting(&theirs).connect().await.unwrap_err();
     assert_eq!(refused, Error::LinearizableReadsRefused);
     assert!(refused.is_final());

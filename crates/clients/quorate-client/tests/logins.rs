@@ -2,7 +2,7 @@
 
 use crate::proxy::Proxy;
 use crate::run_test;
-use crate::servers::{Server, quorate, reference_39};
+use crate::servers::{Server, quorate_serve};
 use quorate_client::{Acl, Client, Error, Id, perms};
 use std::process::Command;
 
@@ -46,26 +46,20 @@ async fn logs_in(command: Command) {
 }
 
 #[test]
+#[ignore = "needs ZooKeeper 3.9"]
 fn the_newest_reference_takes_logins() {
-    run_test(async {
-        let Some(command) = reference_39() else { return };
-        logs_in(command).await;
-    });
+    run_test(logs_in(test_env::zookeeper("3.9")));
 }
 
 #[test]
 fn quorate_takes_logins() {
-    run_test(async {
-        let Some(mut command) = quorate() else { return };
-        command.arg("serve");
-        logs_in(command).await;
-    });
+    run_test(logs_in(quorate_serve()));
 }
 
 #[test]
 fn a_server_without_logins_says_so() {
     run_test(async {
-        let Some(server) = Server::quorate().await else { return };
+        let server = Server::quorate().await;
         let refused = Client::builder(&server.hosts).login("bob", "hush").connect().await;
         let text = refused.unwrap_err().to_string();
         assert!(text.contains("JAAS"), "{text}");

@@ -171,12 +171,8 @@ async fn remove(client: &Client, path: &str) {
     }
 }
 
-fn run(server: impl Future<Output = Option<Server>>) {
-    run_test(async {
-        if let Some(server) = server.await {
-            conform(server).await;
-        }
-    });
+fn run(server: impl Future<Output = Server>) {
+    run_test(async { conform(server.await).await });
 }
 
 fn run_test(test: impl Future<Output = ()>) {
@@ -184,23 +180,24 @@ fn run_test(test: impl Future<Output = ()>) {
 }
 
 #[test]
+#[ignore = "needs ZooKeeper"]
 fn the_reference_conforms() {
     run(Server::reference());
 }
 
 #[test]
+#[ignore = "needs ZooKeeper 3.9"]
 fn the_newest_reference_conforms() {
     run(Server::newest_reference());
 }
 
+/// `QUORATE_TEST_HOSTS` names running servers to test instead of a new one.
 #[test]
 fn quorate_conforms() {
-    run(Server::quorate());
-}
-
-#[test]
-fn the_named_servers_conform() {
-    run(async { Server::named() });
+    match Server::named() {
+        Some(server) => run_test(conform(server)),
+        None => run(Server::quorate()),
+    }
 }
 
 #[tokio::test]

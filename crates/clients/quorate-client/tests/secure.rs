@@ -1,6 +1,6 @@
 //! Connections by TLS, and what is said of those that cannot be made.
 
-use crate::servers::{Server, free_port, quorate};
+use crate::servers::{Server, free_port, quorate_serve};
 use crate::{Place, conform_with, run_test};
 use quorate_client::tls::{Options, Store};
 use quorate_client::{Client, Error};
@@ -100,13 +100,12 @@ async fn goes_by_tls(server: Server, secure: u16, keys: &Keys) {
 }
 
 #[test]
+#[ignore = "needs ZooKeeper 3.9"]
 fn the_newest_reference_conforms_over_tls() {
     run_test(async {
         let (keys, secure) = (Keys::new(), free_port());
-        let Some(server) = Server::newest_reference_with(&keys.lines(secure, "server")).await
-        else {
-            return;
-        };
+        let server =
+            Server::start_with(test_env::zookeeper("3.9"), &keys.lines(secure, "server")).await;
         goes_by_tls(server, secure, &keys).await;
     });
 }
@@ -114,10 +113,8 @@ fn the_newest_reference_conforms_over_tls() {
 #[test]
 fn quorate_conforms_over_tls() {
     run_test(async {
-        let Some(mut command) = quorate() else { return };
-        command.arg("serve");
         let (keys, secure) = (Keys::new(), free_port());
-        let server = Server::start_with(command, &keys.lines(secure, "server")).await;
+        let server = Server::start_with(quorate_serve(), &keys.lines(secure, "server")).await;
         goes_by_tls(server, secure, &keys).await;
     });
 }

@@ -15,7 +15,7 @@
 //! [`Raft`] does no I/O. The host gives it one [`broadcast::Input`] at a time (bytes came, a record
 //! is durable, time has passed, the service proposes) and then performs every [`broadcast::Output`]
 //! in order (persist, send, deliver, dial). An output that names a record in `after` waits until
-//! that is durable. `examples/counter.rs` is a host in a hundred lines.
+//! that is durable. `examples/replicated_counter.rs` is a host in a hundred lines.
 //!
 //! - **Journal.** Persist every [`broadcast::Record`] in order, and say up to where all is durable.
 //!   The records are slots of the log, cuts, bases (where the log begins) and the registers

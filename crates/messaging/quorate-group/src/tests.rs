@@ -150,11 +150,9 @@ fn a_member_that_leaves_has_told_everything() {
     programs[0].until("regular 1");
 }
 
-/// Runs as a process of its own for the test below; else it does nothing.
-#[test]
-fn a_process() {
-    let Ok(text) = std::env::var("QUORATE_GROUP_MEMBERS") else { return };
-    let members = text.split(' ').map(|address| address.parse().unwrap());
+/// Member 3 of the test below: it repeats what member 1 sends.
+fn echo(addresses: &str) {
+    let members = addresses.split(' ').map(|address| address.parse().unwrap());
     let members: Members = (1..).map(NodeId).zip(members).collect();
     let program = join(options(&members, 3));
     for event in program.events {
@@ -166,11 +164,15 @@ fn a_process() {
 
 #[test]
 fn a_killed_member_is_missed_at_once_and_comes_back() {
+    // The test starts its own binary again, to have a process that it can kill.
+    if let Ok(addresses) = std::env::var("QUORATE_GROUP_MEMBERS") {
+        return echo(&addresses);
+    }
     let members = members(3);
     let addresses: Vec<String> = members.values().map(SocketAddr::to_string).collect();
     let start = || -> Child {
         Command::new(std::env::current_exe().unwrap())
-            .args(["--exact", "tests::a_process"])
+            .args(["--exact", "tests::a_killed_member_is_missed_at_once_and_comes_back"])
             .env("QUORATE_GROUP_MEMBERS", addresses.join(" "))
             .stdout(Stdio::null())
             .spawn()
@@ -302,15 +304,10 @@ fn members_with_the_keys_hear_each_other_by_broadcast() {
 }
 
 #[test]
+#[ignore = "needs multicast on loopback"]
 fn members_with_the_keys_hear_each_other_by_multicast() {
     let group = SocketAddr::from(([239, 255, 77, 2], free_port()));
     let reach = Reach::Multicast { group, interface: Some("lo".to_owned()), hops: 1 };
-    let one = Options { reach: reach.clone(), ..options(&members(1), 1) };
-    if let Err(why) = Group::join(one) {
-        assert!(std::env::var_os("QUORATE_TEST_REQUIRED").is_none(), "{why}");
-        eprintln!("skipped: no multicast on loopback: {why}");
-        return;
-    }
     check_shared(&reach);
 }
 

@@ -18,6 +18,8 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 use std::{env, fmt, thread};
 
+pub use test_env::{cache, repository};
+
 /// A kind of server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Kind {
@@ -25,8 +27,8 @@ pub enum Kind {
     Reference38,
     /// ZooKeeper 3.9, the version whose behaviour ours has.
     Reference39,
-    /// Quorate with this engine. `QUORATE_BIN` names the binary; otherwise it is the newest one in
-    /// the target directory.
+    /// Quorate with this engine. `QUORATE_BIN` names the binary; otherwise it is the one built
+    /// with the same profile as this program.
     Ours(EngineKind),
 }
 
@@ -76,14 +78,9 @@ impl Kind {
 
     /// The command that runs the server. The caller adds the path of the configuration.
     pub(crate) fn command(&self) -> Result<Command> {
-        let reference = |version: &str| {
-            let mut command = Command::new(repository().join("interop/reference"));
-            command.arg(version);
-            command
-        };
         Ok(match self {
-            Kind::Reference38 => reference("3.8"),
-            Kind::Reference39 => reference("3.9"),
+            Kind::Reference38 => test_env::zookeeper("3.8"),
+            Kind::Reference39 => test_env::zookeeper("3.9"),
             Kind::Ours(engine) => serve(&["--engine", engine.name()])?,
         })
     }
@@ -100,12 +97,6 @@ impl fmt::Display for Kind {
     }
 }
 
-/// The root of the checkout.
-#[must_use]
-pub fn repository() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../..")
-}
-
 /// The number in an environment variable, with which a person makes tests run longer or otherwise.
 ///
 /// # Panics
@@ -116,27 +107,8 @@ pub fn number_from(variable: &str, default: u64) -> u64 {
     text.map_or(default, |text| text.parse().unwrap_or_else(|_| panic!("{variable}: {text}")))
 }
 
-/// The folder into which `.ci/install` puts what no package manager of the system owns.
-///
-/// # Errors
-/// If neither `QUORATE_CACHE` nor `HOME` is set.
-pub fn cache() -> Result<PathBuf> {
-    let home = || Some(Path::new(&env::var_os("HOME")?).join(".cache/quorate"));
-    env::var_os("QUORATE_CACHE").map(PathBuf::from).or_else(home).context("HOME is not set")
-}
-
-/// The newest reference that `.ci/install` has put on this machine.
-#[must_use]
-pub fn installed_reference() -> Option<Kind> {
-    if cache().is_ok_and(|cache| cache.join("zookeeper-3.9.5/.ok").exists()) {
-        Some(Kind::Reference39)
-    } else {
-        Path::new("/usr/share/java/zookeeper.jar").exists().then_some(Kind::Reference38)
-    }
-}
-
-/// The reference that ensembles are mixed with: `E2E_REFERENCE` names it (`3.8`, `3.9`), or it is
-/// Debian's.
+/// The ZooKeeper that tests compare with and mix into ensembles: Debian's 3.8, unless
+/// `E2E_REFERENCE` is `3.9`.
 ///
 /// # Panics
 /// If the variable names no reference.
@@ -161,25 +133,9 @@ fn serve(flags: &[&str]) -> Result<Command> {
 /// # Errors
 /// If there is no binary.
 pub fn ours(name: &str) -> Result<Command> {
-    let mut command = Command::new(quorate_binary()?);
+    let mut command = Command::new(test_env::quorate()?);
     command.arg(name);
     Ok(command)
-}
-
-/// The path of our binary.
-fn quorate_binary() -> Result<PathBuf> {
-    if let Some(path) = env::var_os("QUORATE_BIN") {
-        return Ok(PathBuf::from(path));
-    }
-    let target =
-        env::var_os("CARGO_TARGET_DIR").map_or_else(|| repository().join("target"), PathBuf::from);
-    let modified = |path: &PathBuf| fs::metadata(path).and_then(|m| m.modified()).ok();
-    ["debug/quorate", "release/quorate"]
-        .map(|name| target.join(name))
-        .into_iter()
-        .filter(|path| path.exists())
-        .max_by_key(modified)
-        .with_context(|| format!("no quorate in {}: build it first", target.display()))
 }
 
 /// The settings in which servers under test differ: lines of `zoo.cfg`, and flags for a JVM.

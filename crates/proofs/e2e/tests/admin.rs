@@ -5,7 +5,7 @@ use anyhow::{Context, Result, bail, ensure};
 use e2e::ensemble::Ensemble;
 use e2e::play::Client;
 use e2e::program::{Hello, Request, Value};
-use e2e::servers::{Config, Kind, Server, free_port, installed_reference};
+use e2e::servers::{Config, Kind, Server, free_port, reference};
 use e2e::tree;
 use serde_json::Value as Json;
 use std::collections::{BTreeMap, BTreeSet};
@@ -170,8 +170,9 @@ fn names(page: &[u8]) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "needs ZooKeeper"]
 fn every_command_answers_as_zookeepers() -> Result<()> {
-    let Some(reference) = installed_reference() else { return Ok(()) };
+    let reference = reference();
     let ((java, java_admin), (ours, our_admin)) = (start(reference.clone())?, start(OURS)?);
     let _clients = [client(java.address())?, client(ours.address())?];
     let commands = names(&ask(java_admin, "GET", "/commands", "", &[])?.body);
@@ -199,8 +200,9 @@ fn every_command_answers_as_zookeepers() -> Result<()> {
 }
 
 #[test]
+#[ignore = "needs ZooKeeper"]
 fn members_answer_as_zookeepers_do() -> Result<()> {
-    let Some(reference) = installed_reference() else { return Ok(()) };
+    let reference = reference();
     let lines = ["tickTime=500", "initLimit=20", "syncLimit=10"].map(str::to_owned);
     let config = Config { lines: lines.into(), properties: Vec::new() };
     let members = [
@@ -302,8 +304,8 @@ fn a_snapshot_is_restored_for_good_and_a_bad_one_changes_nothing() -> Result<()>
 }
 
 #[test]
+#[ignore = "needs ZooKeeper 3.9"]
 fn snapshots_go_from_zookeeper_to_us_and_back() -> Result<()> {
-    let Some(Kind::Reference39) = installed_reference() else { return Ok(()) };
     let ((java, java_admin), (ours, our_admin)) = (start(Kind::Reference39)?, start(OURS)?);
     drop(client(java.address())?);
     let there = nodes(java.address())?;

@@ -3,7 +3,7 @@
 use anyhow::{Context, Result, ensure};
 use e2e::play::Client;
 use e2e::program::Hello;
-use e2e::servers::{Config, Kind, Server, installed_reference, ours, reference};
+use e2e::servers::{Config, Kind, Server, ours, reference};
 use e2e::tree::{self, Tree};
 use std::ffi::OsStr;
 use std::io::{Read, Write};
@@ -129,11 +129,13 @@ fn goes_back(address: SocketAddr, file: &Path, before: &Tree) -> Result<()> {
 }
 
 #[test]
+#[ignore = "needs ZooKeeper"]
 fn backups_of_ours_start_zookeeper() -> Result<()> {
     goes_from_to(Kind::QUORATE, reference())
 }
 
 #[test]
+#[ignore = "needs ZooKeeper"]
 fn backups_of_zookeeper_start_ours() -> Result<()> {
     goes_from_to(reference(), Kind::QUORATE)
 }
@@ -156,13 +158,14 @@ fn comes_by_http(from: Kind, to: Kind) -> Result<()> {
 }
 
 #[test]
+#[ignore = "needs ZooKeeper 3.9"]
 fn the_admin_server_of_zookeeper_gives_a_backup() -> Result<()> {
-    // Older ones have no such command.
-    let Some(Kind::Reference39) = installed_reference() else { return Ok(()) };
+    // Older releases have no such command.
     comes_by_http(Kind::Reference39, Kind::QUORATE)
 }
 
 #[test]
+#[ignore = "needs ZooKeeper"]
 fn our_admin_server_gives_a_backup() -> Result<()> {
     comes_by_http(Kind::QUORATE, reference())
 }
@@ -198,7 +201,12 @@ fn is_of_one_moment(kind: Kind) -> Result<()> {
 
 #[test]
 fn a_backup_as_a_client_is_of_one_moment() -> Result<()> {
-    is_of_one_moment(Kind::QUORATE)?;
+    is_of_one_moment(Kind::QUORATE)
+}
+
+#[test]
+#[ignore = "needs ZooKeeper"]
+fn a_backup_of_zookeeper_as_a_client_is_of_one_moment() -> Result<()> {
     is_of_one_moment(reference())
 }
 

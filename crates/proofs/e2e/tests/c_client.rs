@@ -22,6 +22,7 @@ fn run(address: &str, options: &[&str], command: &str) -> Result<String> {
 }
 
 #[test]
+#[ignore = "needs the C client"]
 fn it_is_served_by_tls() -> Result<()> {
     let folder = repository().join("crates/security/tls/testdata");
     let file = |name: &str| folder.join(name).display().to_string();
@@ -42,6 +43,7 @@ fn it_is_served_by_tls() -> Result<()> {
 }
 
 #[test]
+#[ignore = "needs the C client"]
 fn it_logs_in_by_a_password() -> Result<()> {
     let folder = tempfile::tempdir()?;
     let file = |name: &str, text: &str| -> Result<String> {

@@ -5,7 +5,7 @@ use e2e::campaign::{Campaign, PROFILES, Profile};
 use e2e::compare::Pair;
 use e2e::generate::{self, Dialect};
 use e2e::program::Program;
-use e2e::servers::{Kind, Server, installed_reference, repository};
+use e2e::servers::{Kind, Server, reference, repository};
 use std::{env, fs};
 
 /// The seed of the first program.
@@ -14,15 +14,15 @@ const SEED: u64 = 1;
 const REQUESTS: usize = 20_000;
 
 fn campaign() -> Campaign {
-    let reference = installed_reference().expect("no reference server: run .ci/install");
     let subject = match env::var("DIFFERENTIAL_SUBJECT") {
         Ok(name) => Kind::parse(&name).expect("DIFFERENTIAL_SUBJECT"),
         Err(_) => Kind::QUORATE,
     };
-    Campaign { kinds: (reference, subject), seed: SEED, requests: REQUESTS, shrink: true }
+    Campaign { kinds: (reference(), subject), seed: SEED, requests: REQUESTS, shrink: true }
 }
 
 #[test]
+#[ignore = "needs ZooKeeper"]
 fn clients_cannot_tell_us_from_the_reference() {
     let campaign = campaign();
     let report = campaign.run(|_| ()).expect("both servers start");
@@ -33,8 +33,9 @@ fn clients_cannot_tell_us_from_the_reference() {
     assert!(missing.is_empty(), "the programs did not reach {missing:?}");
 }
 
-/// Programs whose first line is `# since 3.9` are skipped if only ZooKeeper 3.8 is installed.
+/// Programs whose first line is `# since 3.9` run only with `E2E_REFERENCE=3.9`, as in the full tier.
 #[test]
+#[ignore = "needs ZooKeeper"]
 fn kept_programs_agree() {
     let campaign = campaign();
     let directory = repository().join("crates/proofs/e2e/programs");
@@ -60,8 +61,9 @@ fn kept_programs_agree() {
 /// The comparison must fail for two servers of one kind if one of them does not enforce quotas and
 /// has no nodes with a time to live.
 #[test]
+#[ignore = "needs ZooKeeper"]
 fn a_server_that_behaves_otherwise_is_found_out() {
-    let kind = installed_reference().expect("no reference server: run .ci/install");
+    let kind = reference();
     let start = |profile: &Profile| Server::start(kind.clone(), profile.config()).unwrap();
     let mut pair = Pair { reference: start(&PROFILES[0]), subject: start(&PROFILES[1]) };
     let found = (0..5).find_map(|seed| pair.run(&generate::program(seed, Dialect::Since38)).0);

@@ -16,7 +16,7 @@ use e2e::generate::Dialect;
 use e2e::load::{End, Load, read_tree};
 use e2e::play::SUPER_DIGEST;
 use e2e::raw;
-use e2e::servers::{Config, Kind, Server, installed_reference, number_from};
+use e2e::servers::{Config, Kind, Server, number_from, reference};
 use e2e::tree;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -152,7 +152,7 @@ fn compare(left: &Server, right: &Server, seen: &mut Seen) -> Result<tree::Tree>
 fn chain(compression: &str, seed: u64) -> Result<()> {
     let seed = seed + number_from("E2E_SEED", 0);
     let mut rng = Rng::new(seed);
-    let reference = installed_reference().context("no reference server: run .ci/install")?;
+    let reference = reference();
     let dialect = Dialect::between(&reference, &Kind::QUORATE);
     let kinds = [reference, Kind::QUORATE];
     let mut at = usize::from(rng.one_in(2));
@@ -187,16 +187,19 @@ fn chain(compression: &str, seed: u64) -> Result<()> {
 }
 
 #[test]
+#[ignore = "needs ZooKeeper"]
 fn files_change_hands() {
     chain("", 1).unwrap();
 }
 
 #[test]
+#[ignore = "needs ZooKeeper"]
 fn files_with_gzip_snapshots_change_hands() {
     chain("gz", 2).unwrap();
 }
 
 #[test]
+#[ignore = "needs ZooKeeper"]
 fn files_with_snappy_snapshots_change_hands() {
     chain("snappy", 3).unwrap();
 }

@@ -99,16 +99,19 @@ fn lose_nothing(members: &[(Kind, PeerType)], rounds: u64) -> Result<()> {
 }
 
 #[test]
+#[ignore = "needs ZooKeeper"]
 fn ours_leads_theirs() {
     with_leader([reference(), reference(), OURS]).unwrap();
 }
 
 #[test]
+#[ignore = "needs ZooKeeper"]
 fn theirs_leads_ours() {
     with_leader([OURS, OURS, reference()]).unwrap();
 }
 
 #[test]
+#[ignore = "needs ZooKeeper"]
 fn mixed_members_change_kind_under_load() {
     let members = [reference(), OURS, reference()].map(|kind| (kind, Participant));
     let mut campaign = Campaign::start(&members, &[reference(), OURS], seed()).unwrap();
@@ -120,6 +123,7 @@ fn mixed_members_change_kind_under_load() {
 
 /// Replaces one member after the other, from ZooKeeper to ours and back, under load.
 #[test]
+#[ignore = "needs ZooKeeper"]
 fn a_rolling_replacement_there_and_back() {
     let members = [reference(), reference(), reference()].map(|kind| (kind, Participant));
     let mut campaign = Campaign::start(&members, &[], seed()).unwrap();
@@ -133,6 +137,7 @@ fn a_rolling_replacement_there_and_back() {
 }
 
 #[test]
+#[ignore = "needs ZooKeeper"]
 fn observers_of_both_kinds_show_the_same() {
     let members = [
         (reference(), Participant),
@@ -153,6 +158,7 @@ fn observers_of_both_kinds_show_the_same() {
 /// A follower of the reference answers requests in the order in which it forwarded them, over all
 /// sessions. If the leader answered a sync too late, the follower would wait for it for ever.
 #[test]
+#[ignore = "needs ZooKeeper"]
 fn syncs_between_writes_do_not_silence_their_follower() {
     let mut ensemble = Ensemble::new(&[reference(), OURS, OURS], faults::config()).unwrap();
     ensemble.start_led_by_last_voter().unwrap();

@@ -1,7 +1,6 @@
 //! Fleets in which programs of Curator or kazoo and ours want one lock, while processes are killed
 //! or sleep longer than their sessions, and leaders are cut off from everybody.
 
-use crate::partitions::network;
 use anyhow::{Context, Result, ensure};
 use e2e::ensemble::Ensemble;
 use e2e::network::{Network, Space};
@@ -210,8 +209,9 @@ impl Fleet<'_> {
 /// A server that has lost the leader goes on answering its clients for some ticks. Meanwhile the
 /// leader ends their sessions, and gives their locks to others.
 #[test]
+#[ignore = "needs root"]
 fn a_holder_knows_of_its_loss_though_its_server_does_not() -> Result<()> {
-    let Some(mut network) = network(4) else { return Ok(()) };
+    let mut network = Network::new(4)?;
     let spaces = network.spaces.clone();
     let mut config = config();
     // Followers hear nothing for 8 s before they give up their leader; the session ends after 2.
@@ -243,7 +243,7 @@ fn a_holder_knows_of_its_loss_though_its_server_does_not() -> Result<()> {
 /// Two fleets at one ensemble, whose leader is cut off twice.
 fn check(kind: &Kind) -> Result<()> {
     // The last space is that of the programs.
-    let Some(mut network) = network(4) else { return Ok(()) };
+    let mut network = Network::new(4)?;
     let spaces = network.spaces.clone();
     let kinds = [kind.clone(), kind.clone(), kind.clone()];
     let mut ensemble = Ensemble::in_spaces(&kinds, config(), &spaces[..3])?;
@@ -274,11 +274,13 @@ fn cut_leader_off(ensemble: &Ensemble, network: &mut Network) -> Result<()> {
 }
 
 #[test]
+#[ignore = "needs root, Curator, kazoo"]
 fn programs_of_all_libraries_take_turns_on_our_ensemble() -> Result<()> {
     check(&Kind::QUORATE)
 }
 
 #[test]
+#[ignore = "needs root, ZooKeeper, Curator, kazoo"]
 fn programs_of_all_libraries_take_turns_on_the_references_ensemble() -> Result<()> {
     check(&reference())
 }

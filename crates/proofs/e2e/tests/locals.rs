@@ -327,11 +327,13 @@ fn check(kinds: [Kind; 3], upgrading: bool) -> Result<()> {
 }
 
 #[test]
+#[ignore = "needs ZooKeeper"]
 fn local_sessions_are_upgraded_where_ours_leads() {
     check([JAVA, OURS, OURS], true).unwrap();
 }
 
 #[test]
+#[ignore = "needs ZooKeeper"]
 fn local_sessions_are_upgraded_where_theirs_leads() {
     check([OURS, JAVA, JAVA], true).unwrap();
 }
@@ -342,11 +344,13 @@ fn local_sessions_are_upgraded_over_raft() {
 }
 
 #[test]
+#[ignore = "needs ZooKeeper"]
 fn local_sessions_stay_local_where_ours_leads() {
     check([JAVA, OURS, OURS], false).unwrap();
 }
 
 #[test]
+#[ignore = "needs ZooKeeper"]
 fn local_sessions_stay_local_where_theirs_leads() {
     check([OURS, JAVA, JAVA], false).unwrap();
 }

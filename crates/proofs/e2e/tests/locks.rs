@@ -88,7 +88,12 @@ fn check(server: &Server) -> Result<()> {
 
 #[test]
 fn a_command_runs_while_its_lock_is_held() -> Result<()> {
-    check(&Server::start(Kind::QUORATE, Config::default())?)?;
+    check(&Server::start(Kind::QUORATE, Config::default())?)
+}
+
+#[test]
+#[ignore = "needs ZooKeeper"]
+fn a_command_runs_while_its_lock_is_held_at_zookeeper() -> Result<()> {
     check(&Server::start(reference(), Config::default())?)
 }
 
@@ -135,6 +140,7 @@ fn the_next_one_leads_when_a_leader_ends() -> Result<()> {
 }
 
 #[test]
+#[ignore = "needs ZooKeeper, Curator, kazoo"]
 fn programs_in_java_and_python_exclude_ours_and_are_excluded() -> Result<()> {
     for kind in [Kind::QUORATE, reference()] {
         let server = Server::start(kind, Config::default())?;

@@ -4,7 +4,7 @@ use anyhow::{Context, Result, ensure};
 use e2e::ensemble::Ensemble;
 use e2e::faults::config_of;
 use e2e::load::{create, read_synced_tree, supervisor};
-use e2e::servers::{Config, Kind, Server, cache, installed_reference, reference};
+use e2e::servers::{Config, Kind, Server, cache, reference};
 use std::fs;
 use std::io::Write;
 use std::net::SocketAddr;
@@ -79,9 +79,9 @@ fn kazoo(address: SocketAddr, user: &str, password: &str) -> Result<String> {
 
 /// Who Java's client is to the server, by `whoami` of zkCli.
 fn java(address: SocketAddr, file: &Path) -> Result<String> {
-    let classes = match installed_reference() {
-        Some(Kind::Reference39) => format!("{}/zookeeper-3.9.5/*", cache()?.display()),
-        _ => "/usr/share/java/*".to_owned(),
+    let classes = match reference() {
+        Kind::Reference39 => format!("{}/zookeeper-3.9.5/*", cache()?.display()),
+        Kind::Reference38 | Kind::Ours(_) => "/usr/share/java/*".to_owned(),
     };
     let output = Command::new("java")
         .args(["-XX:TieredStopAtLevel=1", "-cp", &classes, "-Dzookeeper.fips-mode=false"])
@@ -93,6 +93,7 @@ fn java(address: SocketAddr, file: &Path) -> Result<String> {
 }
 
 #[test]
+#[ignore = "needs kazoo"]
 fn a_server_without_logins_says_so_to_kazoo() -> Result<()> {
     let server = Server::start(Kind::QUORATE, Config::default())?;
     ensure!(kazoo(server.address(), "bob", "secret")? == "AuthFailedError");
@@ -100,6 +101,7 @@ fn a_server_without_logins_says_so_to_kazoo() -> Result<()> {
 }
 
 #[test]
+#[ignore = "needs ZooKeeper, kazoo"]
 fn clients_of_others_log_in() -> Result<()> {
     let file = jaas(JAAS)?;
     let provider = "authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider";
@@ -142,6 +144,7 @@ fn members(kinds: [Kind; 3], file: Option<&Path>, lines: &[&str]) -> Result<Ense
 }
 
 #[test]
+#[ignore = "needs ZooKeeper"]
 fn members_of_both_kinds_log_in_to_each_other() -> Result<()> {
     let file = jaas(JAAS)?;
     for kinds in
@@ -187,6 +190,7 @@ fn a_running_ensemble_comes_to_demand_logins() -> Result<()> {
 
 /// In the middle of such a change some members log in, and some do not yet.
 #[test]
+#[ignore = "needs ZooKeeper"]
 fn members_that_log_in_go_together_with_members_that_do_not() -> Result<()> {
     let file = jaas(JAAS)?;
     for first in [0, 1] {

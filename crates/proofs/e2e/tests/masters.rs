@@ -156,16 +156,19 @@ fn behind(master: Kind, leader: Kind) -> Result<()> {
 }
 
 #[test]
+#[ignore = "needs ZooKeeper"]
 fn observers_behind_ours_where_theirs_leads() {
     behind(OURS, reference()).unwrap();
 }
 
 #[test]
+#[ignore = "needs ZooKeeper"]
 fn observers_behind_theirs_where_ours_leads() {
     behind(reference(), OURS).unwrap();
 }
 
 #[test]
+#[ignore = "needs ZooKeeper"]
 fn observers_behind_ours_where_ours_leads() {
     behind(OURS, OURS).unwrap();
 }

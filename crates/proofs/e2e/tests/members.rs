@@ -76,6 +76,7 @@ async fn parties_of_kazoo(client: &Client, partner: &mut Partner) -> Result<()> 
 }
 
 #[test]
+#[ignore = "needs ZooKeeper, Curator, kazoo"]
 fn java_and_python_programs_see_our_members_and_services() -> Result<()> {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     for kind in [Kind::QUORATE, reference()] {

@@ -194,6 +194,7 @@ fn all(kinds: [Kind; 3]) -> Result<()> {
 }
 
 #[test]
+#[ignore = "needs ZooKeeper"]
 fn sessions_move_where_ours_leads() {
     all([reference(), OURS, OURS]).unwrap();
 }
@@ -204,6 +205,7 @@ fn sessions_move_over_raft() {
 }
 
 #[test]
+#[ignore = "needs ZooKeeper"]
 fn sessions_move_where_theirs_leads() {
     all([reference(), OURS, reference()]).unwrap();
 }

@@ -122,6 +122,7 @@ fn wait_for(
 }
 
 #[test]
+#[ignore = "needs ZooKeeper"]
 fn the_audit_log_has_the_lines_of_the_reference_on_the_same_servers() -> Result<()> {
     let lines = [
         "tickTime=500",

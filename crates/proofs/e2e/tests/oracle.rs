@@ -61,6 +61,7 @@ fn either_of_two_goes_on_alone_when_the_oracle_lets_it() {
 }
 
 #[test]
+#[ignore = "needs ZooKeeper"]
 fn with_a_java_server_each_goes_on_without_the_other() {
     check(&[Kind::Reference38, Kind::QUORATE]).unwrap();
 }

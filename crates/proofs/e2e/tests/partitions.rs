@@ -7,29 +7,16 @@ use e2e::partitions::{Plan, run};
 use e2e::registers::Shape;
 use e2e::servers::{Kind, number_from};
 use std::collections::BTreeSet;
-use std::env;
 use std::net::UdpSocket;
 use std::time::{Duration, Instant};
-
-/// Makes namespaces. If this machine does not allow that, the test is skipped with a message, or
-/// fails where all tests are required.
-pub(crate) fn network(members: usize) -> Option<Network> {
-    match Network::new(members) {
-        Ok(network) => Some(network),
-        Err(why) => {
-            assert!(env::var_os("QUORATE_TEST_REQUIRED").is_none(), "{why:#}");
-            eprintln!("skipped: no network namespaces: {why:#}");
-            None
-        }
-    }
-}
 
 /// After this time a datagram from another namespace counts as lost.
 const ARRIVAL_TIME_MAX: Duration = Duration::from_millis(300);
 
 #[test]
+#[ignore = "needs root"]
 fn one_direction_between_two_members_is_cut_and_restored() {
-    let Some(mut network) = network(2) else { return };
+    let mut network = Network::new(2).unwrap();
     let sockets: Vec<UdpSocket> = network
         .spaces
         .iter()
@@ -55,8 +42,9 @@ const DATAGRAMS: usize = 60;
 const DATAGRAM_BYTES: usize = 1000;
 
 #[test]
+#[ignore = "needs root"]
 fn a_narrow_cable_delays_and_loses() {
-    let Some(mut network) = network(2) else { return };
+    let mut network = Network::new(2).unwrap();
     let bind = |n: usize| {
         let space = &network.spaces[n];
         space.run(|| Ok(UdpSocket::bind((space.address, 0))?)).unwrap()
@@ -87,37 +75,39 @@ fn a_narrow_cable_delays_and_loses() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn histories_of_a_divided_ensemble_are_linearizable() {
     histories(Kind::QUORATE, Duration::from_secs(20), Reads::Marked, &[]);
 }
 
 /// Clients ask for linearizable reads, which leaders answer at once as long as they have a lease.
 #[test]
+#[ignore = "needs root"]
 fn histories_of_a_divided_ensemble_are_linearizable_over_raft() {
     let lease = ["quorate.leaseDriftPercent=10".to_owned()];
     histories(Kind::RAFT, Duration::from_secs(10), Reads::All, &lease);
 }
 
 #[test]
+#[ignore = "needs root"]
 fn histories_of_a_divided_ensemble_are_linearizable_over_paxos() {
     histories(Kind::PAXOS, Duration::from_secs(10), Reads::All, &[]);
 }
 
 #[test]
+#[ignore = "needs root"]
 fn histories_of_a_divided_ensemble_are_linearizable_over_totem() {
     histories(Kind::TOTEM, Duration::from_secs(10), Reads::All, &[]);
 }
 
 #[test]
+#[ignore = "needs root"]
 fn histories_of_a_divided_ensemble_are_linearizable_over_totem_by_udp() {
     let udp = ["quorate.totem.transport=udp".to_owned()];
     histories(Kind::TOTEM, Duration::from_secs(10), Reads::All, &udp);
 }
 
 fn histories(kind: Kind, time: Duration, reads: Reads, lines: &[String]) {
-    if network(1).is_none() {
-        return;
-    }
     let linearizable_reads = matches!(reads, Reads::All);
     let plan = Plan {
         kinds: vec![kind; 3],

@@ -255,6 +255,7 @@ fn over_raft_a_leader_reads_on_without_a_quorum() {
 }
 
 #[test]
+#[ignore = "needs ZooKeeper"]
 fn theirs_reads_on_just_so() {
     check([JAVA, OURS, OURS], 0).unwrap();
 }

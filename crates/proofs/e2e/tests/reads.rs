@@ -119,6 +119,7 @@ fn over_raft_a_linearizable_read_shows_what_was_acknowledged() {
 }
 
 #[test]
+#[ignore = "needs ZooKeeper"]
 fn a_linearizable_read_is_one_under_a_leader_of_theirs_too() {
     let members = [(OURS, Participant), (JAVA, Participant), (JAVA, Participant), (OURS, Observer)];
     reads_at_a_member_that_lags(&members).unwrap();
@@ -154,6 +155,7 @@ fn has_no_quorum(kind: Kind) -> Result<()> {
 }
 
 #[test]
+#[ignore = "needs ZooKeeper"]
 fn a_server_of_theirs_refuses_to_promise_it_and_ours_what_it_does_not_know() {
     let mut ensemble = Ensemble::new(&[OURS, JAVA], faults::config()).unwrap();
     ensemble.start_all().unwrap();

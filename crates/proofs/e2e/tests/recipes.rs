@@ -109,6 +109,7 @@ impl Pair {
 }
 
 #[test]
+#[ignore = "needs ZooKeeper, Curator, kazoo"]
 fn java_and_python_programs_take_part_in_recipes() -> Result<()> {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     for kind in [Kind::QUORATE, reference()] {

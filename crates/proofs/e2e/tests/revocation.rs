@@ -37,6 +37,7 @@ fn ask(server: &Path, client: &Path) -> Result<(String, String)> {
 }
 
 #[test]
+#[ignore = "needs openssl"]
 fn a_client_is_served_if_the_responder_calls_its_certificate_good() {
     let responder = Responder::start().unwrap();
     let server = responder.sign(1, "/").unwrap();
@@ -68,6 +69,7 @@ fn ensemble(kinds: &[Kind; 3], responder: &Responder) -> Result<Ensemble> {
 }
 
 #[test]
+#[ignore = "needs ZooKeeper, openssl"]
 fn members_of_both_kinds_ask_about_each_other() {
     let responder = Responder::start().unwrap();
     let kinds = [reference(), Kind::QUORATE, Kind::QUORATE];
@@ -82,6 +84,7 @@ fn members_of_both_kinds_ask_about_each_other() {
 }
 
 #[test]
+#[ignore = "needs openssl"]
 fn a_member_with_a_revoked_certificate_stays_out() {
     let responder = Responder::start().unwrap();
     let kinds = [Kind::QUORATE, Kind::QUORATE, Kind::QUORATE];

@@ -56,6 +56,7 @@ fn delete(client: &mut Client, path: &str) -> Result<()> {
 }
 
 #[test]
+#[ignore = "needs ZooKeeper"]
 fn a_leader_of_ours_gives_no_number_twice_and_members_of_both_kinds_agree() {
     numbers_end().unwrap();
 }

@@ -185,11 +185,13 @@ fn all_ways(learner: Kind, leader: Kind) -> Result<()> {
 }
 
 #[test]
+#[ignore = "needs ZooKeeper"]
 fn theirs_is_brought_to_ours() {
     all_ways(reference(), OURS).unwrap();
 }
 
 #[test]
+#[ignore = "needs ZooKeeper"]
 fn ours_is_brought_to_theirs() {
     all_ways(OURS, reference()).unwrap();
 }
@@ -245,6 +247,7 @@ fn restarts(kind: &Kind) -> Result<Vec<(&'static str, Vec<&'static str>)>> {
 }
 
 #[test]
+#[ignore = "needs ZooKeeper"]
 fn a_member_that_lacks_a_few_writes_is_not_sent_the_whole_state() {
     let ours = restarts(&OURS).unwrap();
     println!("ours: {ours:?}");

@@ -41,6 +41,7 @@ fn check(kinds: &[Kind; 3]) -> Result<()> {
 }
 
 #[test]
+#[ignore = "needs ZooKeeper"]
 fn members_of_both_kinds_work_together_over_tls() {
     check(&[reference(), reference(), Kind::QUORATE]).unwrap();
     check(&[Kind::QUORATE, Kind::QUORATE, reference()]).unwrap();
@@ -59,6 +60,7 @@ fn links_of_paxos_are_encrypted() {
 /// The steps of ZooKeeper's manual: all members accept both, then all connect by TLS, then none
 /// accepts plain text any more.
 #[test]
+#[ignore = "needs ZooKeeper"]
 fn an_ensemble_changes_to_tls_under_load() {
     let kinds = [reference(), Kind::QUORATE, Kind::QUORATE];
     let members = kinds.clone().map(|kind| (kind, Participant));
@@ -99,6 +101,7 @@ fn shell(port: u16, command: &[&str]) -> Result<String> {
 }
 
 #[test]
+#[ignore = "needs ZooKeeper"]
 fn zookeepers_client_is_served_by_tls_and_known_by_its_certificate() {
     let port = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap().local_addr().unwrap().port();
     let mut lines = stores("ssl");

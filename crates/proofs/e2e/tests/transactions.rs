@@ -10,6 +10,7 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 #[test]
+#[ignore = "needs databases"]
 fn no_money_is_lost_while_everything_fails() -> Result<()> {
     let time = Duration::from_secs(number_from("E2E_BANK_SECONDS", 15));
     let report =
@@ -21,6 +22,7 @@ fn no_money_is_lost_while_everything_fails() -> Result<()> {
 
 /// The API and the commands, as people in other languages use them.
 #[test]
+#[ignore = "needs databases"]
 fn python_s_drivers_take_part() -> Result<()> {
     let postgres = Database::start(Software::Postgres, &[])?;
     let mariadb = Database::start(Software::MariaDb, &[])?;

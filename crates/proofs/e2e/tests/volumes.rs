@@ -4,9 +4,8 @@ use anyhow::{Context, Result, ensure};
 use e2e::load::{create, read_tree};
 use e2e::play::{Client, SUPER_DIGEST};
 use e2e::program::Hello;
-use e2e::servers::{Config, Kind, Server, installed_reference};
+use e2e::servers::{Config, Kind, Server, reference};
 use e2e::volume::Volume;
-use std::env;
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
@@ -30,6 +29,7 @@ fn taken(server: &Server) -> Result<u64> {
 }
 
 #[test]
+#[ignore = "needs ZooKeeper"]
 fn restarts_leave_the_records_alone_and_the_reference_starts_on_them() -> Result<()> {
     let mut server = Server::start(Kind::QUORATE, config(&[]))?;
     for round in 0..6 {
@@ -44,8 +44,7 @@ fn restarts_leave_the_records_alone_and_the_reference_starts_on_them() -> Result
     server.stop()?;
     let taken = taken(&server)?;
     ensure!(taken < 1 << 20, "{taken} bytes");
-    let reference = installed_reference().context("no reference server: run .ci/install")?;
-    for kind in [reference, Kind::QUORATE] {
+    for kind in [reference(), Kind::QUORATE] {
         server.start_again_as(kind.clone())?;
         let tree = read_tree(server.address())?;
         ensure!((0..6).all(|round| tree.contains_key(&format!("/{round}"))), "{kind}: {tree:?}");
@@ -53,19 +52,6 @@ fn restarts_leave_the_records_alone_and_the_reference_starts_on_them() -> Result
         server.stop()?;
     }
     Ok(())
-}
-
-/// Mounts a volume. If this process may not mount, the test is skipped with a message, or fails
-/// where all tests are required.
-fn volume(mebibytes: u32) -> Option<Volume> {
-    match Volume::new(mebibytes) {
-        Ok(volume) => Some(volume),
-        Err(why) => {
-            assert!(env::var_os("QUORATE_TEST_REQUIRED").is_none(), "{why:#}");
-            eprintln!("skipped: no volume: {why:#}");
-            None
-        }
-    }
 }
 
 fn serves_on(volume: &Path) -> Result<()> {
@@ -89,9 +75,10 @@ fn serves_on(volume: &Path) -> Result<()> {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn a_small_volume_is_enough() -> Result<()> {
     for mebibytes in [100, 20] {
-        let Some(volume) = volume(mebibytes) else { return Ok(()) };
+        let volume = Volume::new(mebibytes)?;
         serves_on(volume.path()).with_context(|| format!("{mebibytes} MiB"))?;
     }
     Ok(())

@@ -72,7 +72,7 @@ fn fixed_seeds_of_totem_pass() {
 }
 
 #[test]
-#[ignore = "half a minute: the command `engines --engine raft` does the same; here for rare defects"]
+#[ignore = "slow"]
 fn a_thousand_seeds_of_raft_pass() {
     let campaign = Campaign { from: 0, seeds: 1000, threads: 2, twice: 0, failures_max: 1 };
     let (_, failed) = campaign.run(run_seed::<RaftSubject>);

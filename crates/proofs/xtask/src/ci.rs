@@ -1,69 +1,125 @@
-//! The gate: runs all checks of a change, which [`steps`] lists.
+//! `cargo xtask ci`: runs the gate, the full tier, or single steps. [`steps`] lists the steps.
 
 mod steps;
 
-use crate::{mutants, tree};
-use anyhow::{Result, bail};
+use crate::tree;
+use anyhow::{Context, Result, bail};
 use std::io::Write;
-use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Instant;
-use steps::{Company, Extent, Step};
+use steps::{Binary, Step, Tier};
+
+pub(crate) const USAGE: &str = "ci [--full] [--only STEP,... | --from STEP] [--list] [--release] \
+                                [--keep-going] [--no-install]";
 
 pub(crate) fn run(flags: &[&str]) -> Result<()> {
-    let (mut install, mut is_full, mut only, mut from) = (true, false, None, None);
-    let mut flags = flags.iter();
-    while let Some(flag) = flags.next() {
-        match *flag {
-            "--no-install" => install = false,
-            "--full" => is_full = true,
-            "--only" => only = flags.next().copied(),
-            "--from" => from = flags.next().copied(),
-            other => {
-                bail!(
-                    "unknown flag {other}; allowed: --no-install, --full, --only STEP, --from STEP"
-                )
-            }
-        }
+    let options = Options::parse(flags)?;
+    let mut chosen = options.choose(steps::all(commit()?)?)?;
+    if options.list {
+        chosen.iter().for_each(|step| println!("{:<24}{}", step.name, step.line));
+        return Ok(());
     }
-    let extent = if is_full { Extent::Full } else { Extent::Sample(mutants::commit()?) };
-    let all = steps::all(extent);
-    let Some(first) = all.iter().position(|step| only.or(from).is_none_or(|n| n == step.name))
-    else {
-        let names: Vec<&str> = all.iter().map(|step| step.name).collect();
-        bail!("no such step; steps: {}", names.join(", "));
-    };
-    let (skipped, rest) = all.split_at(first);
-    let quorate = &binary(extent)?;
-    if install && only.is_none() {
-        perform(&steps::install(), quorate)?;
+    if options.release {
+        let with_binary = chosen.iter_mut().filter(|step| step.binary.is_some());
+        with_binary.for_each(|step| step.binary = Some(Binary::Release));
+    }
+    if options.install && options.only.is_none() {
+        perform(&steps::install(options.tier))?;
     }
     let start = Instant::now();
-    // No step may run the programs of an earlier change.
-    skipped.iter().filter(|step| step.builds()).try_for_each(|step| perform(step, quorate))?;
-    let chosen = if only.is_some() { &rest[..1] } else { rest };
-    for together in chosen.chunk_by(|a, b| a.company == b.company && a.company != Company::None) {
-        perform_together(together, quorate)?;
+    let (mut built, mut failures) = (Vec::new(), Vec::new());
+    for group in chosen.chunk_by(|a, b| a.group.is_some() && a.group == b.group) {
+        // No step may run the binary of an earlier change.
+        for binary in group.iter().filter_map(|step| step.binary) {
+            if !built.contains(&binary) {
+                perform(&binary.build())?;
+                built.push(binary);
+            }
+        }
+        failures.extend(perform_together(group).into_iter().filter_map(Result::err));
+        if !failures.is_empty() && !options.keep_going {
+            break;
+        }
+    }
+    if !failures.is_empty() {
+        let failures: Vec<String> = failures.iter().map(|error| format!("{error:#}")).collect();
+        bail!("{}", failures.join("\n"));
     }
     println!("ci: everything passed in {} s", start.elapsed().as_secs());
     Ok(())
 }
 
-/// The binary that the steps run.
-fn binary(extent: Extent) -> Result<PathBuf> {
-    let profile = if extent == Extent::Full { "release" } else { "debug" };
-    Ok(std::path::absolute(Path::new("target").join(profile).join("quorate"))?)
+struct Options<'a> {
+    tier: Tier,
+    only: Option<&'a str>,
+    from: Option<&'a str>,
+    list: bool,
+    release: bool,
+    keep_going: bool,
+    install: bool,
 }
 
-/// Runs steps at the same time, and prints the output of each in one piece. If one fails, the
-/// others still end before that is reported.
-fn perform_together(steps: &[Step], quorate: &Path) -> Result<()> {
+impl<'a> Options<'a> {
+    fn parse(flags: &[&'a str]) -> Result<Options<'a>> {
+        let mut options = Options {
+            tier: Tier::Gate,
+            only: None,
+            from: None,
+            list: false,
+            release: false,
+            keep_going: false,
+            install: true,
+        };
+        let mut flags = flags.iter().copied();
+        while let Some(flag) = flags.next() {
+            let mut step = || flags.next().with_context(|| format!("{flag} needs a step"));
+            match flag {
+                "--full" => options.tier = Tier::Full,
+                "--only" => options.only = Some(step()?),
+                "--from" => options.from = Some(step()?),
+                "--list" => options.list = true,
+                "--release" => options.release = true,
+                "--keep-going" => options.keep_going = true,
+                "--no-install" => options.install = false,
+                other => bail!("unknown flag {other}; usage: {USAGE}"),
+            }
+        }
+        if options.only.is_some() && options.from.is_some() {
+            bail!("--only and --from exclude each other");
+        }
+        Ok(options)
+    }
+
+    /// The steps to run, in the order of `all`. `--only` finds a step in either tier.
+    fn choose(&self, mut all: Vec<Step>) -> Result<Vec<Step>> {
+        let unknown = |name: &str| format!("no step {name}; `--full --list` shows the steps");
+        if let Some(only) = self.only {
+            for name in only.split(',') {
+                all.iter().find(|step| step.matches(name)).with_context(|| unknown(name))?;
+            }
+            all.retain(|step| only.split(',').any(|name| step.matches(name)));
+            return Ok(all);
+        }
+        if let Some(from) = self.from {
+            let first = all.iter().position(|step| step.matches(from));
+            all.drain(..first.with_context(|| unknown(from))?);
+            if all[0].tier > self.tier {
+                bail!("{from} is a step of the full tier: add --full");
+            }
+        }
+        all.retain(|step| step.tier <= self.tier);
+        Ok(all)
+    }
+}
+
+/// Runs steps at the same time, and prints the output of each in one piece.
+fn perform_together(steps: &[Step]) -> Vec<Result<()>> {
     if let [step] = steps {
-        return perform(step, quorate);
+        return vec![perform(step)];
     }
     let run = |step: &Step| {
         let start = Instant::now();
-        let output = command(step, quorate).output()?;
+        let output = command(step)?.output()?;
         let seconds = start.elapsed().as_secs();
         let mut out = std::io::stdout().lock();
         writeln!(out, "ci: {}: {}", step.name, step.line)?;
@@ -77,15 +133,14 @@ fn perform_together(steps: &[Step], quorate: &Path) -> Result<()> {
     };
     std::thread::scope(|scope| {
         let threads: Vec<_> = steps.iter().map(|step| scope.spawn(|| run(step))).collect();
-        let ends = threads.into_iter().map(|thread| thread.join().expect("it does not panic"));
-        ends.collect::<Vec<_>>().into_iter().collect()
+        threads.into_iter().map(|thread| thread.join().expect("it does not panic")).collect()
     })
 }
 
-fn perform(step: &Step, quorate: &Path) -> Result<()> {
+fn perform(step: &Step) -> Result<()> {
     println!("ci: {}: {}", step.name, step.line);
     let start = Instant::now();
-    let status = command(step, quorate).status()?;
+    let status = command(step)?.status()?;
     println!("ci: {} took {} s", step.name, start.elapsed().as_secs());
     if !status.success() {
         bail!("{} failed: {}", step.name, step.line);
@@ -93,12 +148,52 @@ fn perform(step: &Step, quorate: &Path) -> Result<()> {
     Ok(())
 }
 
-fn command(step: &Step, quorate: &Path) -> Command {
+fn command(step: &Step) -> Result<Command> {
     let mut command = tree::command("sh");
-    command
-        .args(["-c", &step.line])
-        .env("QUORATE_BIN", quorate)
-        .env("QUORATE_TEST_REQUIRED", "1")
-        .env("RUSTDOCFLAGS", "-D warnings");
-    command
+    command.args(["-c", &step.line]);
+    if let Some(binary) = step.binary {
+        command.env("QUORATE_BIN", std::path::absolute(binary.path())?);
+    }
+    Ok(command)
+}
+
+/// The first digits of the commit's hash, as a number.
+fn commit() -> Result<u64> {
+    let output = Command::new("git").args(["rev-parse", "--short=8", "HEAD"]).output()?;
+    let digits = String::from_utf8(output.stdout)?;
+    u64::from_str_radix(digits.trim(), 16).with_context(|| format!("no commit: {digits:?}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Options, steps};
+    use anyhow::Result;
+
+    fn chosen(flags: &str) -> Result<Vec<String>> {
+        let flags: Vec<&str> = flags.split_whitespace().collect();
+        let steps = Options::parse(&flags)?.choose(steps::all(0)?)?;
+        Ok(steps.into_iter().map(|step| step.name).collect())
+    }
+
+    #[test]
+    fn the_full_tier_is_the_gate_and_more() {
+        let (gate, full) = (chosen("").unwrap(), chosen("--full").unwrap());
+        assert!(full.starts_with(&gate) && full.len() > gate.len());
+        assert_eq!(chosen("--from tidy").unwrap(), gate[1..]);
+    }
+
+    #[test]
+    fn every_step_runs_alone_by_name() {
+        for name in chosen("--full").unwrap() {
+            assert_eq!(chosen(&format!("--only {name}")).unwrap(), [name]);
+        }
+        assert_eq!(chosen("--only mutants-za*,fmt").unwrap(), ["fmt", "mutants-zab"]);
+    }
+
+    #[test]
+    fn a_mistake_never_runs_other_steps() {
+        for flags in ["--only", "--only fmt,typo", "--from api", "--only fmt --from tidy", "-x"] {
+            assert!(chosen(flags).is_err(), "{flags}");
+        }
+    }
 }

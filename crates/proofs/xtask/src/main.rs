@@ -1,15 +1,15 @@
-//! The project's own tasks: `cargo xtask ci`, `tidy`, `mutants`, `counts`, `readers`, `compat`,
-//! `quotes` and `package`.
+//! The project's own tasks: `cargo xtask ci`, `tidy`, `ignored`, `mutants`, `counts`, `readers`,
+//! `compat`, `quotes` and `package`.
 
 mod ci;
 mod compat;
 mod counts;
+mod ignored;
 mod layers;
 mod mutants;
 mod package;
 mod quotes;
 mod readers;
-mod seeded;
 mod tidy;
 mod tree;
 
@@ -32,6 +32,7 @@ fn run(args: &[&str]) -> Result<()> {
     match args {
         ["ci", flags @ ..] => ci::run(flags),
         ["tidy"] => tidy::run(),
+        ["ignored", args @ ..] => ignored::run(args),
         ["mutants", only @ ..] => mutants::run(only),
         ["counts", args @ ..] => counts::run(args),
         ["readers", args @ ..] => readers::run(args),
@@ -39,7 +40,11 @@ fn run(args: &[&str]) -> Result<()> {
         ["quotes"] => quotes::write(),
         ["package", args @ ..] => package::run(args),
         _ => bail!(
-            "tasks: ci [--no-install] [--full] [--only STEP | --from STEP], tidy, mutants [NAME ...], counts [--update] [NAME ...], readers [--scale], compat, quotes, package [--binary PATH]"
+            "tasks:\n  {}\n  {}\n  tidy\n  mutants [NAME ... | --of CRATE]\n  \
+             counts [--update] [NAME ...]\n  readers [--scale]\n  compat\n  quotes\n  \
+             package [--binary PATH]",
+            ci::USAGE,
+            ignored::USAGE
         ),
     }
 }

@@ -1,9 +1,9 @@
 //! Checks that no compiler makes: headers and sizes of files, layers, banned words, rows of
-//! COMPAT.md, quotes, pages, and places of mutants.
+//! COMPAT.md, quotes, pages, places of mutants, and reasons of ignored tests.
 
 mod pages;
 
-use crate::{compat, layers, mutants, quotes, tree};
+use crate::{compat, ignored, layers, mutants, quotes, tree};
 use anyhow::{Context, Result, bail};
 use std::path::Path;
 
@@ -26,6 +26,7 @@ pub(crate) fn run() -> Result<()> {
     compat::check(&mut complaints)?;
     quotes::check(&mut complaints)?;
     pages::check(&mut complaints)?;
+    ignored::check(&mut complaints);
     mutants::check(&mut complaints)?;
     if complaints.is_empty() {
         println!("tidy: nothing to complain about");

@@ -1,11 +1,10 @@
 //! Tests of whole reports, and of whole measurements: of a simple stand-in server, and of our
-//! server if it was built.
+//! server.
 
 mod secure;
 
 use crate::load::plan::{DEFAULT, Kind, Load};
 use crate::load::tally::Tally;
-use crate::measure;
 use crate::report::comparison::{Comparison, Ratio, ratios, table};
 use crate::report::outcome::{Cost, Outcome, Point};
 use crate::report::{plot, text};
@@ -14,8 +13,8 @@ use expect_test::expect;
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
-use std::path::{Path, PathBuf};
-use std::sync::Mutex;
+use std::path::Path;
+use std::sync::{Mutex, RwLock};
 use std::thread;
 use wire::{ErrorCode, OpCode};
 
@@ -153,6 +152,19 @@ fn write_frame(stream: &mut TcpStream, body: &[u8]) -> std::io::Result<()> {
     stream.write_all(&frame)
 }
 
+/// A load without a rate takes all cores, which would delay one whose timing is checked.
+static CORES: RwLock<()> = RwLock::new(());
+
+fn measure(name: &str, load: &Load, target: &Target) -> anyhow::Result<Outcome> {
+    let _shared = CORES.read();
+    crate::measure(name, load, target)
+}
+
+fn measure_alone(name: &str, load: &Load, target: &Target) -> anyhow::Result<Outcome> {
+    let _exclusive = CORES.write();
+    crate::measure(name, load, target)
+}
+
 /// A short load with few nodes. Everything else is as in a long one.
 const SHORT: Load = Load {
     connections: 3,
@@ -190,7 +202,7 @@ fn a_watch_that_is_refused_is_counted() {
 #[test]
 fn a_single_connection_measures_like_many() {
     let load = Load { kind: Kind::Get, connections: 1, window: 1, seconds: 1.0, ..SHORT };
-    let outcome = measure("get", &load, &stand_in(false)).unwrap();
+    let outcome = measure_alone("get", &load, &stand_in(false)).unwrap();
     assert!(outcome.operations > 100 && outcome.errors.is_empty(), "{:?}", outcome.errors);
     assert!((0.9..1.2).contains(&outcome.seconds) && outcome.connections_lost == 0);
     let outcome = measure("get", &load, &stand_in(true)).unwrap();
@@ -224,7 +236,7 @@ fn a_lost_connection_is_counted_and_opened_again() {
 fn a_rate_is_kept() {
     let rate = Some(500.0);
     let load = Load { kind: Kind::Get, rate, warm_up: 0.5, seconds: 1.0, ..SHORT };
-    let outcome = measure("get", &load, &stand_in(false)).unwrap();
+    let outcome = measure_alone("get", &load, &stand_in(false)).unwrap();
     assert!((450..=550).contains(&outcome.operations), "{}", outcome.operations);
     // Nothing that was due in the warm-up is left to be caught up with.
     assert!(outcome.latency[0].p50_us < 100_000.0, "{:?}", outcome.latency[0]);
@@ -236,22 +248,6 @@ fn a_server_that_is_not_there_is_an_error() {
     let target = Target::parse("", &unused.to_string()).unwrap();
     let error = measure("get", &SHORT, &target).expect_err("nobody listens");
     assert!(format!("{error:#}").contains("cannot connect"), "{error:#}");
-}
-
-/// The newest of our binaries, if one has been built.
-fn built() -> Option<PathBuf> {
-    if let Some(path) = std::env::var_os("QUORATE_BIN") {
-        return Some(PathBuf::from(path));
-    }
-    let repository = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../..");
-    let target = std::env::var_os("CARGO_TARGET_DIR")
-        .map_or_else(|| repository.join("target"), PathBuf::from);
-    let modified = |path: &PathBuf| path.metadata().and_then(|m| m.modified()).ok();
-    ["debug/quorate", "fast/quorate", "release/quorate"]
-        .map(|name| target.join(name))
-        .into_iter()
-        .filter(|path| path.exists())
-        .max_by_key(modified)
 }
 
 /// Runs every kind of load for a moment. None of them may have an error.
@@ -267,10 +263,7 @@ fn run_every_kind(target: &Target) {
 
 #[test]
 fn every_kind_of_load_runs_on_our_server() {
-    let Some(binary) = built() else {
-        eprintln!("no quorate binary: nothing to measure");
-        return;
-    };
+    let binary = test_env::quorate().unwrap();
     let command = format!("{} serve {{cfg}}", binary.display());
     let parent = std::env::temp_dir();
     let target = Target::start("quorate", &command, &parent, &[]).unwrap();

@@ -65,14 +65,9 @@ mod tests {
     }
 
     #[tokio::test(flavor = "multi_thread")]
+    #[ignore = "needs databases"]
     async fn who_watches_sees_what_is_in_doubt_and_when_nobody_knows() {
-        let Ok(postgres) = Server::start(Kind::Postgres, &[]) else {
-            assert!(
-                std::env::var_os("QUORATE_TEST_REQUIRED").is_none(),
-                "no database is installed"
-            );
-            return;
-        };
+        let postgres = Server::start(Kind::Postgres, &[]).unwrap();
         let mut ensemble = quorate_test::Server::start().unwrap();
         let file = tempfile::NamedTempFile::new().unwrap();
         let socket = postgres.socket().display().to_string().replace('/', "%2F");

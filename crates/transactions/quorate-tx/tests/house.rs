@@ -17,30 +17,21 @@ pub(crate) struct House {
 pub(crate) const TIME: Duration = Duration::from_secs(20);
 
 impl House {
-    /// `None`, with a word about it, where no databases are installed.
-    pub(crate) fn open() -> Option<House> {
-        let started = Server::start(Kind::Postgres, &[])
-            .and_then(|postgres| Ok((postgres, Server::start(Kind::MariaDb, &[])?)));
-        let (postgres, mariadb) = match started {
-            Ok(started) => started,
-            Err(error) => {
-                assert!(std::env::var_os("QUORATE_TEST_REQUIRED").is_none(), "{error:#}");
-                eprintln!("skipped: {error:#}");
-                return None;
-            }
-        };
+    pub(crate) fn open() -> House {
+        let postgres = Server::start(Kind::Postgres, &[]).unwrap();
+        let mariadb = Server::start(Kind::MariaDb, &[]).unwrap();
         let table = "CREATE TABLE accounts (id INT PRIMARY KEY, balance INT NOT NULL)";
         let rows = "INSERT INTO accounts VALUES (1, 100), (2, 100)";
         postgres.run(table).unwrap();
         postgres.run(rows).unwrap();
         mariadb.run(&format!("CREATE DATABASE shop; USE shop; {table}; {rows}")).unwrap();
-        Some(House {
+        House {
             ensemble: quorate_test::Server::start().unwrap(),
             bank: Postgres::new("bank", &postgres.parameters("postgres")).unwrap(),
             shop: MariaDb::new("shop", &mariadb.parameters("shop")).unwrap(),
             postgres,
             mariadb,
-        })
+        }
     }
 
     /// A process that uses both databases. It looks for what others have left only when it is told to.

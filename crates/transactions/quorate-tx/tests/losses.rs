@@ -47,8 +47,9 @@ fn expire(house: &House) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs databases"]
 async fn what_a_dead_process_has_prepared_is_rolled_back_when_its_session_is_over() {
-    let Some(house) = House::open().map(Arc::new) else { return };
+    let house = Arc::new(House::open());
     let (runtime, ..) = stopped(&house).await;
     runtime.shutdown_background();
     let other = another(&house).await;
@@ -64,8 +65,9 @@ async fn what_a_dead_process_has_prepared_is_rolled_back_when_its_session_is_ove
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs databases"]
 async fn a_database_that_was_away_commits_when_it_is_back() {
-    let Some(house) = House::open().map(Arc::new) else { return };
+    let house = Arc::new(House::open());
     let (runtime, witness, told) = stopped(&house).await;
     house.mariadb.pause(true).unwrap();
     vote(&witness);
@@ -77,8 +79,9 @@ async fn a_database_that_was_away_commits_when_it_is_back() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs databases"]
 async fn others_commit_what_was_decided() {
-    let Some(mut house) = House::open().map(Arc::new) else { return };
+    let mut house = Arc::new(House::open());
     let (runtime, witness, told) = stopped(&house).await;
     house.mariadb.pause(true).unwrap();
     vote(&witness);
@@ -100,8 +103,9 @@ async fn others_commit_what_was_decided() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs databases"]
 async fn who_has_lost_its_session_commits_nothing() {
-    let Some(house) = House::open().map(Arc::new) else { return };
+    let house = Arc::new(House::open());
     let (runtime, witness, told) = stopped(&house).await;
     let live = "/quorate/tx/live";
     let before = children(&house, live).await;
@@ -121,8 +125,9 @@ async fn who_has_lost_its_session_commits_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs databases"]
 async fn s31_what_somebody_has_finished_by_hand_is_reported() {
-    let Some(house) = House::open().map(Arc::new) else { return };
+    let house = Arc::new(House::open());
     let (runtime, witness, told) = stopped(&house).await;
     let name = house.postgres.run("SELECT gid FROM pg_prepared_xacts").unwrap();
     house.postgres.run(&format!("ROLLBACK PREPARED '{name}'")).unwrap();
@@ -150,8 +155,9 @@ async fn s27_one_that_cannot_commit_now_is_told_again_until_it_does() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs databases"]
 async fn s60_a_database_that_dies_before_its_vote_has_voted_no() {
-    let Some(mut house) = House::open() else { return };
+    let mut house = House::open();
     let coordinator = house.setup().start().await.unwrap();
     let transfer = transfer(&house, &coordinator, 10).await.unwrap();
     house.mariadb.kill().unwrap();
@@ -185,8 +191,9 @@ async fn meddled(
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs databases"]
 async fn s62_what_a_person_finishes_in_postgresql_is_reported_unless_it_is_the_outcome() {
-    let Some(house) = House::open() else { return };
+    let house = House::open();
     let coordinator = house.setup().start().await.unwrap();
     // MariaDB does not tell what has become of a branch.
     let at_shop = async || {

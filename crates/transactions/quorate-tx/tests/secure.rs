@@ -12,6 +12,7 @@ fn free_port() -> u16 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs databases"]
 async fn databases_prove_who_they_are() {
     let authority_key = KeyPair::generate().unwrap();
     let mut authority = CertificateParams::new(Vec::new()).unwrap();
@@ -28,10 +29,7 @@ async fn databases_prove_who_they_are() {
     let (here, there) = (free_port(), free_port());
     let settings = ["ssl=on", "ssl_cert_file=server.crt", "ssl_key_file=server.key"];
     let settings = settings.map(|setting| ["-c", setting]).concat();
-    let Ok(mut postgres) = Server::new(Kind::Postgres, &settings) else {
-        assert!(std::env::var_os("QUORATE_TEST_REQUIRED").is_none(), "no database is installed");
-        return;
-    };
+    let mut postgres = Server::new(Kind::Postgres, &settings).unwrap();
     postgres.put("server.crt", &certificate.pem()).unwrap();
     postgres.put("server.key", &key.serialize_pem()).unwrap();
     postgres.listen_at(here);

@@ -5,8 +5,9 @@ use quorate_client::Client;
 use quorate_tx::{BranchName, Found, Outcome, Resource, Swept};
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs databases"]
 async fn s63_the_prepared_transactions_of_others_stay() {
-    let Some(house) = House::open() else { return };
+    let house = House::open();
     let coordinator = house.setup().start().await.unwrap();
     let client = Client::connect(house.ensemble.address()).await.unwrap();
     let (domain, _) = client.get("/quorate/tx").await.unwrap();
@@ -39,8 +40,9 @@ async fn s63_the_prepared_transactions_of_others_stay() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs databases"]
 async fn a_branch_of_another_ensemble_is_another_one_though_its_numbers_are_the_same() {
-    let Some(house) = House::open() else { return };
+    let house = House::open();
     let xid = "'quorate/zzzzzzzz/1-1','0.4',5338232";
     let change = "UPDATE accounts SET balance = 0 WHERE id = 1";
     let sql = format!("USE shop; XA START {xid}; {change}; XA END {xid}; XA PREPARE {xid}");

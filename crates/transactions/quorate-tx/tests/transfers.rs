@@ -7,8 +7,9 @@ use mysql_async::prelude::Queryable;
 use quorate_tx::{Abort, Committed, Error, Failure, MariaDb, Postgres};
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs databases"]
 async fn money_moves_or_stays() {
-    let Some(house) = House::open() else { return };
+    let house = House::open();
     let coordinator = house.setup().start().await.unwrap();
     let moved = transfer(&house, &coordinator, 10).await.unwrap();
     assert_eq!(moved.commit().await, Ok(Committed::Everywhere));
@@ -32,8 +33,9 @@ async fn money_moves_or_stays() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs databases"]
 async fn one_that_cannot_commit_rolls_back_all() {
-    let Some(house) = House::open() else { return };
+    let house = House::open();
     let coordinator = house.setup().start().await.unwrap();
     // A statement has failed, and the client does not care.
     let mut careless = transfer(&house, &coordinator, 10).await.unwrap();
@@ -68,8 +70,9 @@ async fn one_that_cannot_commit_rolls_back_all() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs databases"]
 async fn reading_and_one_database_need_no_record() {
-    let Some(house) = House::open() else { return };
+    let house = House::open();
     let coordinator = house.setup().start().await.unwrap();
     // Nobody can record anything now.
     house.ensemble.network().refuse(true);
@@ -93,8 +96,8 @@ async fn reading_and_one_database_need_no_record() {
     assert_eq!(house.balances(2), (0, 100));
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn s68_what_a_database_cannot_do_is_said_by_its_name() {
+#[test]
+fn s68_a_bad_url_is_refused_with_its_name_and_without_its_password() {
     let url = "postgres://app:s3cret@db/bank?sslrootcert=/nowhere.pem";
     for url in [url, "host=db port=x password=s3cret"] {
         let error = Postgres::new("bank", url).unwrap_err().to_string();
@@ -102,8 +105,12 @@ async fn s68_what_a_database_cannot_do_is_said_by_its_name() {
     }
     let error = MariaDb::new("shop", "mysql://app:s3cret@db:x/shop").unwrap_err().to_string();
     assert!(error.starts_with("shop: ") && !error.contains("s3cret"), "{error}");
+}
 
-    let Some(house) = House::open() else { return };
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs databases"]
+async fn s68_what_a_database_cannot_do_is_said_by_its_name() {
+    let house = House::open();
     let coordinator = house.setup().start().await.unwrap();
     let parameters = house.postgres.parameters("nowhere");
     let nowhere = Postgres::new("nowhere", &format!("{parameters} password=s3cret")).unwrap();

@@ -20,8 +20,9 @@ async fn code(conn: &mut Conn, sql: &str) -> u16 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs databases"]
 async fn s55_mariadb_takes_each_verb_in_its_state_alone() {
-    let Some(house) = House::open() else { return };
+    let house = House::open();
     let mut conn = Conn::from_url(house.mariadb.parameters("shop")).await.unwrap();
     let verbs = [
         "XA START *",
@@ -55,8 +56,9 @@ async fn s55_mariadb_takes_each_verb_in_its_state_alone() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs databases"]
 async fn s56_one_of_two_that_wait_for_each_other_is_rolled_back_everywhere() {
-    let Some(house) = House::open() else { return };
+    let house = House::open();
     let coordinator = house.setup().start().await.unwrap();
     let (mut one, mut other) =
         (coordinator.begin(TIME).await.unwrap(), coordinator.begin(TIME).await.unwrap());
@@ -80,8 +82,9 @@ async fn s56_one_of_two_that_wait_for_each_other_is_rolled_back_everywhere() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs databases"]
 async fn s59_a_branch_that_has_only_read_can_be_finished_by_others_and_once() {
-    let Some(house) = House::open() else { return };
+    let house = House::open();
     let read = "SELECT balance FROM accounts";
     let sql = format!("USE shop; XA START {XID}; {read}; XA END {XID}; XA PREPARE {XID}");
     house.mariadb.run(&sql).unwrap();
@@ -92,8 +95,9 @@ async fn s59_a_branch_that_has_only_read_can_be_finished_by_others_and_once() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs databases"]
 async fn s68_postgresql_keeps_what_is_prepared_from_all_who_may_not_finish_it() {
-    let Some(mut house) = House::open() else { return };
+    let mut house = House::open();
     let parameters = house.postgres.parameters("postgres");
     let (client, connection) = tokio_postgres::connect(&parameters, NoTls).await.unwrap();
     tokio::spawn(connection);

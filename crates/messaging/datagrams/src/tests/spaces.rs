@@ -24,15 +24,10 @@ fn ip(words: &[&str]) -> Result<(), String> {
     if output.status.success() { Ok(()) } else { Err(format!("ip {}: {said}", words.join(" "))) }
 }
 
-/// Runs a test in a new namespace. If this machine does not allow that, it is skipped with a
-/// message, or fails where all tests are required.
+/// Runs a test in a new network namespace.
 fn run(name: &str, test: impl FnOnce() + Send + 'static) {
     let space = Space(format!("quorate-{name}-{}", std::process::id()));
-    if let Err(why) = ip(&["netns", "add", &space.0]) {
-        assert!(std::env::var_os("QUORATE_TEST_REQUIRED").is_none(), "{why}");
-        eprintln!("skipped: no network namespaces: {why}");
-        return;
-    }
+    ip(&["netns", "add", &space.0]).unwrap();
     let path = format!("/run/netns/{}", space.0);
     let inside = thread::spawn(move || {
         let file = File::open(path).unwrap();
@@ -44,6 +39,7 @@ fn run(name: &str, test: impl FnOnce() + Send + 'static) {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn datagrams_that_exceed_a_packet_arrive_as_well() {
     run("short", || {
         ip(&["link", "set", "lo", "mtu", "1500"]).unwrap();
@@ -62,6 +58,7 @@ fn datagrams_that_exceed_a_packet_arrive_as_well() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn a_port_outlives_its_network() {
     run("fails", || {
         let [mut one, mut two] = group([1, 2].map(options));

@@ -1,168 +1,254 @@
-//! The steps of the gate. Those that fail fastest come first.
+//! The steps of the gate and of the full tier. Those that fail fastest come first.
 //!
-//! The compiler takes most of the time, so the workspace is built once, with the profile of the tests.
-//! Servers, clients and simulators run from that build, with its assertions and checks of overflow.
-//! Commands name the whole workspace: for a single package cargo chooses other features, and builds all
-//! below it once more.
+//! The compiler takes most of the time, so the gate generates code once, for `cargo test`. Servers,
+//! clients and simulators run from that build, with its assertions and overflow checks. A step that
+//! needs another profile or other features belongs to the full tier. Commands name the whole
+//! workspace: for a single package cargo chooses other features, and builds its dependencies again.
 
+use crate::{mutants, tree};
+use anyhow::Result;
 use std::ops::Range;
+use std::path::PathBuf;
 
-/// A step of the gate.
+/// One check.
 pub(super) struct Step {
-    pub(super) name: &'static str,
-    /// What the shell runs. `QUORATE_BIN` names the binary.
+    pub(super) name: String,
+    /// What the shell runs.
     pub(super) line: String,
-    pub(super) company: Company,
+    pub(super) tier: Tier,
+    /// The build that `QUORATE_BIN` names, if the step runs the binary.
+    pub(super) binary: Option<Binary>,
+    /// Adjacent steps of the same group run at the same time.
+    pub(super) group: Option<Group>,
 }
 
-impl Step {
-    /// Whether it builds the programs that later steps run.
-    pub(super) fn builds(&self) -> bool {
-        matches!(self.name, "build" | "release")
-    }
-}
-
-/// Which steps may run at the same time. Neighbouring steps with the same company run together.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Company {
-    /// The step runs alone, since it uses all cores or measures time.
-    None,
-    /// Steps that count instructions, on one core each.
-    Counters,
-    /// Steps that build without running much, and known defects, each of which builds little and
-    /// then runs one test.
-    Builders,
-    /// Foreign clients and tools. They wait much: for processes to start, for sessions to expire, and
-    /// for servers to return.
-    Clients,
-    /// Runs of kazoo's tests, which mostly wait. Some allow 200 ms for several writes, and miss that
-    /// beside JVMs that start.
-    Kazoo,
-}
-
-/// How much the gate does.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Extent {
-    /// Of most seeds a part, which this number of the commit chooses.
-    Sample(u64),
-    /// All seeds, and the binary that ships in place of that of the tests.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Tier {
+    /// Runs for every change.
+    Gate,
+    /// Runs with `--full`, after the gate.
     Full,
 }
 
-impl Extent {
-    fn of(self, seeds: Range<u64>) -> Range<u64> {
-        let Extent::Sample(commit) = self else { return seeds };
-        let border = |part| seeds.start + (seeds.end - seeds.start) * part / PARTS;
-        border(commit % PARTS)..border(commit % PARTS + 1)
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Binary {
+    Test,
+    Release,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Group {
+    /// Clients and tools of other projects. They mostly wait: for processes to start, for sessions
+    /// to expire, and for servers to return.
+    Clients,
+    /// Runs of kazoo's tests, which mostly wait too. Some allow 200 ms for several writes, and miss
+    /// that while JVMs start.
+    Kazoo,
+}
+
+impl Step {
+    /// Whether the step has this name. A `*` at its end stands for any text.
+    pub(super) fn matches(&self, name: &str) -> bool {
+        name.strip_suffix('*').map_or(self.name == name, |start| self.name.starts_with(start))
+    }
+
+    fn on(self, binary: Binary) -> Step {
+        Step { binary: Some(binary), ..self }
+    }
+
+    fn within(self, group: Group) -> Step {
+        Step { group: Some(group), ..self }
     }
 }
 
-pub(super) fn install() -> Step {
-    alone("install", ".ci/install")
+impl Binary {
+    pub(super) fn build(self) -> Step {
+        match self {
+            Binary::Test => step("build", format!("{TESTS} --no-run --quiet")),
+            Binary::Release => step("build-release", "cargo build --release --locked --quiet"),
+        }
+    }
+
+    pub(super) fn path(self) -> PathBuf {
+        tree::target().join(match self {
+            Binary::Test => "debug/quorate",
+            Binary::Release => "release/quorate",
+        })
+    }
 }
 
-pub(super) fn all(extent: Extent) -> Vec<Step> {
+pub(super) fn install(tier: Tier) -> Step {
+    step("install", if tier == Tier::Full { ".ci/install --full" } else { ".ci/install" })
+}
+
+/// All steps. `commit` is a number that differs between commits, and chooses seeds.
+pub(super) fn all(commit: u64) -> Result<Vec<Step>> {
+    let full = full(commit)?.into_iter().map(|step| Step { tier: Tier::Full, ..step });
+    Ok(gate(commit).into_iter().chain(full).collect())
+}
+
+fn gate(commit: u64) -> Vec<Step> {
     let mut steps = vec![
-        alone("fmt", "cargo fmt --all --check"),
-        alone("tidy", "cargo xtask tidy"),
-        alone("scripts", ".ci/scripts"),
-        alone("clippy", "cargo clippy --workspace --all-targets --quiet -- -D warnings"),
-        // Clippy has compiled the examples, and nothing runs them here.
-        alone("build", "cargo test --quiet --workspace --lib --bins --tests --no-run"),
+        step("fmt", "cargo fmt --all --check"),
+        step("tidy", "cargo xtask tidy"),
+        step("scripts", ".ci/scripts"),
+        step("clippy", "cargo clippy --workspace --all-targets --quiet -- -D warnings"),
+        step("tests", TESTS).on(Binary::Test),
+        step("peers", "cargo xtask ignored gate").on(Binary::Test),
     ];
-    if extent == Extent::Full {
-        steps.push(alone("release", "cargo build --release --package quorate"));
-    }
+    let samples = SIMULATIONS.iter().map(|it| it.step("", it.sample(commit)));
+    steps.extend(samples);
     steps.extend([
-        // Many tests wait for other processes, so that one more than there are cores run at a time.
-        alone("tests", "cargo nextest run --workspace --lib --bins --tests --test-threads 3"),
-        alone("doctests", "cargo test --quiet --workspace --doc"),
+        step("explore", "\"$QUORATE_BIN\" sim explore").on(Binary::Test),
+        step("explore-raft", "\"$QUORATE_BIN\" sim explore --engine raft").on(Binary::Test),
+        step("explore-paxos", "\"$QUORATE_BIN\" sim explore --engine paxos").on(Binary::Test),
+        step("readers", "cargo xtask readers").on(Binary::Test),
     ]);
-    steps.extend(simulations(extent));
-    steps.extend([
-        step(Company::Counters, "readers", "cargo xtask readers"),
-        step(Company::Counters, "counts", "cargo xtask counts"),
-        // Agents that are late accuse nobody, so they need the machine for themselves.
-        alone("sites", "interop/sites \"$QUORATE_BIN\""),
-    ]);
-    steps.extend(clients());
-    steps.extend(kazoo());
-    // Latencies at a fixed rate hold the generator's own time, so only those of the release must agree.
-    let at_rate = if extent == Extent::Full { ",get-rate" } else { "" };
-    let loads = format!("get-50x1,set-50x1,get-16x32,wrong{at_rate}");
+    steps.extend(clients().map(|step| step.on(Binary::Test).within(Group::Clients)));
+    steps.extend(kazoo().map(|step| step.on(Binary::Test).within(Group::Kazoo)));
     let docs = "cargo doc --quiet --workspace --no-deps --document-private-items";
-    // Asking for one of the binary's tests builds the binary, and only what the feature changes.
-    let kerberos = "cargo test --quiet --workspace --features quorate/kerberos --test serve --no-run \
-                    && interop/kerberos 'target/debug/quorate serve {cfg}'";
-    steps.extend([
-        alone("bench", format!("interop/bench/check --only {loads} {}", serve(""))),
-        step(Company::Builders, "installed", "interop/install --client \"$QUORATE_BIN\""),
-        step(Company::Builders, "mutants", "cargo xtask mutants --share"),
-        step(Company::Builders, "kerberos", kerberos),
-        step(Company::Builders, "docs", docs),
-    ]);
+    steps.push(step("docs", format!("RUSTDOCFLAGS='-D warnings' {docs}")));
     steps
 }
 
-/// The seeds are from the same ranges each time, so a change that fails here has to do with it. Seeds
-/// that are known to fail are not among them.
-fn simulations(extent: Extent) -> Vec<Step> {
-    let seeds =
-        |seeds: Range<u64>| format!("--from {} --seeds {}", seeds.start, seeds.end - seeds.start);
-    let sim = |name, words: &str| alone(name, format!("\"$QUORATE_BIN\" sim {words}"));
-    let whole = |name, words, range| sim(name, &format!("{words} {}", seeds(range)));
-    let sampled = |name, words, range| whole(name, words, extent.of(range));
-    vec![
-        sampled("standalone", "standalone --quiet", 0..400),
-        // The service has code of its own for each kind of order, so one engine of each runs in full.
-        whole("members", "members", 0..1000),
-        whole("members-totem", "members --engine totem", 0..1000),
-        sampled("members-raft", "members --engine raft", 0..200),
-        sampled("members-paxos", "members --engine paxos", 0..300),
-        sampled("recipes", "recipes", 200..600),
-        sampled("recipes-raft", "recipes --engine raft", 50..200),
-        sampled("recipes-totem", "recipes --engine totem", 0..150),
-        sampled("engines", "engines", 0..1000),
-        sampled("engines-raft", "engines --engine raft", 0..600),
-        sampled("engines-paxos", "engines --engine paxos", 0..400),
-        sampled("engines-totem", "engines --engine totem", 0..400),
-        sim("explore", "explore"),
-        sim("explore-raft", "explore --engine raft"),
-        sim("explore-paxos", "explore --engine paxos"),
-        alone("gossip", format!("target/debug/swarm {}", seeds(extent.of(1000..1300)))),
-    ]
+fn full(commit: u64) -> Result<Vec<Step>> {
+    let mut steps = vec![
+        step("slow", "cargo xtask ignored slow").on(Binary::Test),
+        step("zookeeper-3.9", "cargo xtask ignored zookeeper-3.9").on(Binary::Test),
+    ];
+    let sampled = SIMULATIONS.iter().filter(|it| !it.is_whole_in_gate());
+    steps.extend(sampled.map(|it| it.step("all-", it.seeds.clone())));
+    steps.extend(SIMULATIONS.iter().map(|it| it.step("new-", it.new_seeds(commit))));
+    let properties = "cargo nextest run --workspace --no-fail-fast -E 'kind(lib)'";
+    steps.push(
+        step("new-properties", format!("PROPTEST_RNG_SEED={commit} {properties}")).on(Binary::Test),
+    );
+    steps.extend(release().map(|step| step.on(Binary::Release)));
+    // Building one of the binary's tests builds the binary, and only what the feature changes.
+    let kerberos = format!(
+        "{TESTS} --quiet --features quorate/kerberos --test serve --no-run && interop/kerberos '{} serve {{cfg}}'",
+        Binary::Test.path().display()
+    );
+    steps.extend([
+        step("counts", "cargo xtask counts"),
+        step("installed", "interop/install"),
+        step("features", ".ci/features"),
+        step("api", ".ci/api"),
+        step("plain-clone", format!(".ci/plain-clone {TESTS}")),
+        step("kerberos", kerberos),
+    ]);
+    let lists = mutants::lists()?.into_keys();
+    let mutants = |of| step(format!("mutants-{of}"), format!("cargo xtask mutants --of {of}"));
+    steps.extend(lists.map(mutants));
+    Ok(steps)
 }
 
-fn clients() -> Vec<Step> {
-    let client = |name, line: &str| step(Company::Clients, name, line);
-    let python =
-        |folder| format!("\"${{QUORATE_CACHE:-$HOME/.cache/quorate}}/{folder}/bin/python\"");
+fn release() -> impl Iterator<Item = Step> {
+    let size = format!("wc -c \"$QUORATE_BIN\" && [ $(wc -c <\"$QUORATE_BIN\") -le {BYTES_MAX} ]");
+    let tests =
+        "cargo nextest run --workspace --no-fail-fast -E 'package(e2e) | package(quorate-client)'";
+    let loads = "get-50x1,set-50x1,get-16x32,wrong,get-rate";
+    [
+        step("release-size", size),
+        step("release-tests", tests),
+        step("release-tours", format!("interop/tours/serve {}", serve(""))),
+        step("release-kazoo", format!("interop/kazoo --ensemble {}", serve(""))),
+        step("package", "packaging/test \"$QUORATE_BIN\""),
+        step("consul", "interop/beside-consul \"$QUORATE_BIN\""),
+        step("sites", "interop/sites \"$QUORATE_BIN\""),
+        step("bench", format!("interop/bench/check --only {loads} {}", serve(""))),
+    ]
+    .into_iter()
+}
+
+/// A simulator and the seeds that it must pass.
+struct Simulation {
+    name: &'static str,
+    command: &'static str,
+    /// Ranges that do not start at 0 leave out seeds that are known to fail.
+    seeds: Range<u64>,
+}
+
+impl Simulation {
+    /// The service has separate code for primary order and for replicated requests, so the gate
+    /// runs all seeds over one engine of each kind.
+    fn is_whole_in_gate(&self) -> bool {
+        matches!(self.name, "members" | "members-totem")
+    }
+
+    /// The part of the seeds that the gate runs for this commit.
+    fn sample(&self, commit: u64) -> Range<u64> {
+        if self.is_whole_in_gate() {
+            return self.seeds.clone();
+        }
+        let Range { start, end } = self.seeds;
+        let border = |part| start + (end - start) * part / PARTS;
+        border(commit % PARTS)..border(commit % PARTS + 1)
+    }
+
+    /// Seeds beyond the fixed ones, which no other commit is likely to get.
+    fn new_seeds(&self, commit: u64) -> Range<u64> {
+        let first = (commit + 1) * self.seeds.end;
+        first..first + (self.seeds.end - self.seeds.start) / PARTS
+    }
+
+    fn step(&self, prefix: &str, seeds: Range<u64>) -> Step {
+        let range = format!("--from {} --seeds {}", seeds.start, seeds.end - seeds.start);
+        let command = match self.command {
+            SWARM => Binary::Test.path().with_file_name(SWARM).display().to_string(),
+            words => format!("\"$QUORATE_BIN\" sim {words}"),
+        };
+        step(format!("{prefix}{}", self.name), format!("{command} {range}")).on(Binary::Test)
+    }
+}
+
+const SIMULATIONS: [Simulation; 13] = [
+    Simulation { name: "standalone", command: "standalone --quiet", seeds: 0..400 },
+    Simulation { name: "members", command: "members", seeds: 0..1000 },
+    Simulation { name: "members-totem", command: "members --engine totem", seeds: 0..1000 },
+    Simulation { name: "members-raft", command: "members --engine raft", seeds: 0..200 },
+    Simulation { name: "members-paxos", command: "members --engine paxos", seeds: 0..300 },
+    Simulation { name: "recipes", command: "recipes", seeds: 200..600 },
+    Simulation { name: "recipes-raft", command: "recipes --engine raft", seeds: 50..200 },
+    Simulation { name: "recipes-totem", command: "recipes --engine totem", seeds: 0..150 },
+    Simulation { name: "engines", command: "engines", seeds: 0..1000 },
+    Simulation { name: "engines-raft", command: "engines --engine raft", seeds: 0..600 },
+    Simulation { name: "engines-paxos", command: "engines --engine paxos", seeds: 0..400 },
+    Simulation { name: "engines-totem", command: "engines --engine totem", seeds: 0..400 },
+    Simulation { name: "gossip", command: SWARM, seeds: 1000..1300 },
+];
+
+/// The gossip simulator, which is a program of its own.
+const SWARM: &str = "swarm";
+
+fn clients() -> impl Iterator<Item = Step> {
+    let python = |venv| format!("\"${{QUORATE_CACHE:-$HOME/.cache/quorate}}/{venv}/bin/python\"");
     let pytest = format!("{} -m pytest -q -p no:cacheprovider", python("kazoo-suite/venv-2.11.0"));
-    vec![
-        client("tours", &format!("interop/tours/serve {}", serve(""))),
-        client("toolkits", "interop/toolkits \"$QUORATE_BIN\""),
-        client("prometheus", "interop/prometheus \"$QUORATE_BIN\""),
-        client("registry", &format!("{} interop/registry \"$QUORATE_BIN\"", python("consul"))),
-        client("bridge", "interop/bridges/find-each-other \"$QUORATE_BIN\""),
-        client("balancers", "interop/balancers \"$QUORATE_BIN\""),
-        client("package", "packaging/test \"$QUORATE_BIN\""),
-        client("pytest", &format!("PYTHONPATH=python {pytest} python")),
+    [
+        step("tours", format!("interop/tours/serve {}", serve(""))),
+        step("toolkits", "interop/toolkits \"$QUORATE_BIN\""),
+        step("prometheus", "interop/prometheus \"$QUORATE_BIN\""),
+        step("registry", format!("{} interop/registry \"$QUORATE_BIN\"", python("consul"))),
+        step("bridge", "interop/bridges/find-each-other \"$QUORATE_BIN\""),
+        step("balancers", "interop/balancers \"$QUORATE_BIN\""),
+        step("pytest", format!("PYTHONPATH=python {pytest} python")),
     ]
+    .into_iter()
 }
 
-fn kazoo() -> Vec<Step> {
-    let ensemble = |name, flags, ports| {
-        let line =
-            format!("ZOOKEEPER_PORT_OFFSET={ports} interop/kazoo --ensemble {}", serve(flags));
-        step(Company::Kazoo, name, line)
+fn kazoo() -> impl Iterator<Item = Step> {
+    let ensemble = |name, flags, port| {
+        let line = format!("interop/kazoo --ensemble {}", serve(flags));
+        step(name, format!("ZOOKEEPER_PORT_OFFSET={port} {line}"))
     };
-    vec![
-        step(Company::Kazoo, "kazoo", format!("interop/kazoo {}", serve(""))),
+    [
+        step("kazoo", format!("interop/kazoo {}", serve(""))),
         ensemble("kazoo-ensemble", "", 21000),
         ensemble("kazoo-raft", "--engine raft ", 22000),
         ensemble("kazoo-paxos", "--engine paxos ", 24000),
         ensemble("kazoo-totem", "--engine totem ", 26000),
     ]
+    .into_iter()
 }
 
 /// The argument by which a script learns how to start a server.
@@ -170,24 +256,44 @@ fn serve(flags: &str) -> String {
     format!("\"$QUORATE_BIN serve {flags}{{cfg}}\"")
 }
 
-fn alone(name: &'static str, line: impl Into<String>) -> Step {
-    step(Company::None, name, line)
+fn step(name: impl Into<String>, line: impl Into<String>) -> Step {
+    Step { name: name.into(), line: line.into(), tier: Tier::Gate, binary: None, group: None }
 }
 
-fn step(company: Company, name: &'static str, line: impl Into<String>) -> Step {
-    Step { name, line: line.into(), company }
-}
+/// The test command of the README.
+const TESTS: &str = "cargo test --workspace";
 
 /// Into how many samples a range of seeds is divided.
 const PARTS: u64 = 4;
 
+/// The size limit of the release binary.
+const BYTES_MAX: u64 = 35_000_000;
+
 #[cfg(test)]
 mod tests {
-    use super::{Extent, PARTS};
+    use super::{PARTS, SIMULATIONS, TESTS};
+    use crate::tree;
 
     #[test]
     fn the_samples_together_are_all_seeds() {
-        let samples = (0..PARTS).flat_map(|commit| Extent::Sample(8 * PARTS + commit).of(50..201));
-        assert!(samples.eq(Extent::Full.of(50..201)));
+        for simulation in SIMULATIONS.iter().filter(|it| !it.is_whole_in_gate()) {
+            let samples = (0..PARTS).flat_map(|commit| simulation.sample(8 * PARTS + commit));
+            assert!(samples.eq(simulation.seeds.clone()), "{}", simulation.name);
+        }
+    }
+
+    #[test]
+    fn new_seeds_overlap_no_others() {
+        for simulation in SIMULATIONS {
+            let [first, second] = [0, 1].map(|commit| simulation.new_seeds(commit));
+            assert!(simulation.seeds.end <= first.start && first.end <= second.start);
+            assert!(!first.is_empty());
+        }
+    }
+
+    #[test]
+    fn the_gate_runs_the_test_command_of_the_readme() {
+        let readme = tree::text(&tree::root().join("README.md")).unwrap();
+        assert!(readme.lines().any(|line| line == TESTS));
     }
 }

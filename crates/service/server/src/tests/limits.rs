@@ -89,6 +89,9 @@ fn malformed_requests_cost_nobody_else() {
 #[test]
 fn who_does_not_read_holds_up_nobody_and_takes_little_memory() {
     const READS: usize = 200;
+    if !is_alone_in_process() {
+        return run_alone();
+    }
     let running = Running::start(&[]);
     let mut slow = Client::open(running.address);
     let data = vec![9; 900_000];
@@ -154,6 +157,20 @@ fn connect_requests_beyond_the_bucket_are_closed() {
     let _first = Client::open(running.address);
     assert_eq!(Client::dial(running.address).handshake(0, &[0; 16]).map(|r| r.session_id), None);
     assert!(word(running.address, b"mntr").contains("zk_connection_drop_count\t1\n"));
+}
+
+fn is_alone_in_process() -> bool {
+    std::env::args().any(|argument| argument == "--exact")
+}
+
+/// Runs the current test in a process of its own, where other tests do not allocate.
+fn run_alone() {
+    let thread = std::thread::current();
+    let mut command = std::process::Command::new(std::env::current_exe().unwrap());
+    let output = command.args(["--exact", thread.name().unwrap()]).output().unwrap();
+    let text = [output.stdout, output.stderr].concat();
+    let text = String::from_utf8_lossy(&text);
+    assert!(output.status.success() && text.contains(" 1 passed;"), "{text}");
 }
 
 /// Bytes of memory that the process has.

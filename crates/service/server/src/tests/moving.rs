@@ -5,7 +5,6 @@ use super::options;
 use super::reconfiguration::free_ports;
 use crate::Server;
 use config::Sources;
-use std::net::TcpListener;
 use std::time::{Duration, Instant};
 
 /// Three members that are not started yet. Each has a directory that it keeps.
@@ -67,10 +66,8 @@ impl Members {
 }
 
 #[test]
+#[ignore = "needs IPv6 on loopback"]
 fn members_with_ipv6_addresses_that_listen_on_all_of_them_find_each_other() {
-    if TcpListener::bind("[::1]:0").is_err() {
-        return; // this machine has no IPv6
-    }
     for engine in ["zab", "raft"] {
         let mut members = Members::new();
         members.start("[::1]", &[("engine", engine), ("quorumListenOnAllIPs", "true")]);

@@ -12,19 +12,13 @@ use std::process::Command;
 struct Mounted(tempfile::TempDir);
 
 impl Mounted {
-    /// One in memory that reserves nothing; none without the right to mount, which is a failure
-    /// where all tests are required.
-    fn without_reservations() -> Option<Mounted> {
+    /// A file system in memory that cannot reserve space.
+    fn without_reservations() -> Mounted {
         let dir = tempfile::tempdir().unwrap();
         let mount = Command::new("mount").args(["-t", "ramfs", "none"]).arg(dir.path()).output();
-        let why = match mount {
-            Ok(output) if output.status.success() => return Some(Mounted(dir)),
-            Ok(output) => String::from_utf8_lossy(&output.stderr).into_owned(),
-            Err(error) => error.to_string(),
-        };
-        assert!(std::env::var_os("QUORATE_TEST_REQUIRED").is_none(), "{why}");
-        eprintln!("skipped: {why}");
-        None
+        let output = mount.unwrap();
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        Mounted(dir)
     }
 }
 
@@ -44,8 +38,9 @@ fn payload(zxid: i64) -> Vec<u8> {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn a_file_is_never_cut_by_what_finds_space_beside_its_writer() {
-    let Some(mounted) = Mounted::without_reservations() else { return };
+    let mounted = Mounted::without_reservations();
     let (disk, dir) = (StdDisk, mounted.0.path());
     let mut file = disk.create(&dir.join("file")).unwrap();
     assert_eq!(file.grow(0, 4096).unwrap_err().kind(), io::ErrorKind::Unsupported);

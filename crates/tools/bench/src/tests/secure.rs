@@ -1,8 +1,7 @@
 //! Loads over TLS and with logins: our server, behind a front that speaks TLS for it.
 
-use super::{SHORT, built, run_every_kind};
+use super::{SHORT, measure, run_every_kind};
 use crate::Access;
-use crate::measure;
 use crate::target::Target;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
 use std::fs;
@@ -59,10 +58,7 @@ Stranger { org.apache.zookeeper.server.auth.DigestLoginModule required username=
 
 #[test]
 fn every_kind_of_load_runs_over_tls_and_with_a_login() {
-    let Some(binary) = built() else {
-        eprintln!("no quorate binary: nothing to measure");
-        return;
-    };
+    let binary = test_env::quorate().unwrap();
     let keys = tempfile::tempdir().unwrap();
     let path = |name: &str| keys.path().join(name).display().to_string();
     write_certificates(keys.path());

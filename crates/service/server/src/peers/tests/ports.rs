@@ -127,17 +127,21 @@ fn a_name_of_nobody_cannot_be_listened_to() {
 }
 
 #[test]
-fn all_addresses_of_a_name_are_listened_to_and_ipv6_works() {
+fn all_addresses_of_a_name_are_listened_to() {
     let mut host = Host::start();
     let port = free_address().rsplit_once(':').unwrap().1.to_owned();
     host.listen(&[&format!("localhost:{port}")]);
     wait_for(&format!("127.0.0.1:{port}"));
     let accepted = host.up();
     host.down(accepted);
-    if TcpListener::bind((Ipv6Addr::LOCALHOST, 0)).is_err() {
-        return; // this machine has no IPv6
-    }
-    let address = format!("[::1]:{port}");
+}
+
+#[test]
+#[ignore = "needs IPv6 on loopback"]
+fn an_ipv6_address_is_listened_to() {
+    let mut host = Host::start();
+    let address = TcpListener::bind((Ipv6Addr::LOCALHOST, 0)).unwrap().local_addr().unwrap();
+    let address = address.to_string();
     host.listen(&[&address]);
     wait_for(&address);
     let accepted = host.up();

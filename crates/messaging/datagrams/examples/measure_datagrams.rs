@@ -1,4 +1,4 @@
-//! What ports carry on this machine: `cargo run --release -p datagrams --example measure`.
+//! What ports carry on this machine: `cargo run --release -p datagrams --example measure_datagrams`.
 //!
 //! Members on loopback, with a thread each, pass a token round. Whoever has it first sends a burst
 //! of datagrams to all others. Then the token goes round alone: that is what a single message waits

@@ -2,7 +2,7 @@
 //! work with the databases' own prepare and commit alone.
 //!
 //! ```text
-//! cargo run --release -p quorate-tx --example measure [-- SERVERS|- [CLIENTS|- [apart]]]
+//! cargo run --release -p quorate-tx --example measure_transactions [-- SERVERS|- [CLIENTS|- [apart]]]
 //! ```
 //! Both databases are started for it, with safe disks, and so are three servers of an ensemble if none
 //! are named. The ways take turns, so that a busy machine is equally bad for all. With `apart` the

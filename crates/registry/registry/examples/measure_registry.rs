@@ -1,4 +1,4 @@
-//! What 200,000 instances cost one agent: `cargo run --release -p registry --example measure`.
+//! What 200,000 instances cost one agent: `cargo run --release -p registry --example measure_registry`.
 //!
 //! 10,000 agents have 20 instances each, of as many services, with a check for each instance. Memory
 //! and time are those of the process as Linux counts them: others on the machine do not matter.

@@ -1,6 +1,6 @@
 //! A replicated counter: three members in one process, hosted in a hundred lines.
 //!
-//! `cargo run -p raft --example counter`. Links are queues and time is a number here; the order in
+//! `cargo run -p raft --example replicated_counter`. Links are queues and time is a number here; the order in
 //! which the host does things is the one that a real host must keep.
 
 #![expect(clippy::wildcard_enum_match_arm, reason = "nothing fails in this world")]
