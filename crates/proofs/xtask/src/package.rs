@@ -40,6 +40,8 @@ fn build(epoch: &str) -> Result<PathBuf> {
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let mut command = tree::command(cargo);
     command.args(["build", "--release", "--locked", "-p", "quorate"]);
+    // Operators need the names of functions in backtraces and profiles.
+    command.args(["--config", "profile.release.package.quorate.strip=false"]);
     output(command.env("SOURCE_DATE_EPOCH", epoch))?;
     let target =
         std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| "target".into(), PathBuf::from);
