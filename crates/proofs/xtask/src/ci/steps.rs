@@ -130,6 +130,8 @@ fn full(commit: u64) -> Result<Vec<Step>> {
         Binary::Test.path().display()
     );
     steps.extend([
+        // It replaces the release binary by one with symbols, so it follows the steps that run that.
+        step("package", "packaging/test"),
         step("counts", "cargo xtask counts"),
         step("installed", "interop/install"),
         step("features", ".ci/features"),
@@ -153,7 +155,6 @@ fn release() -> impl Iterator<Item = Step> {
         step("release-tests", tests),
         step("release-tours", format!("interop/tours/serve {}", serve(""))),
         step("release-kazoo", format!("interop/kazoo --ensemble {}", serve(""))),
-        step("package", "packaging/test \"$QUORATE_BIN\""),
         step("consul", "interop/beside-consul \"$QUORATE_BIN\""),
         step("sites", "interop/sites \"$QUORATE_BIN\""),
         step("bench", format!("interop/bench/check --only {loads} {}", serve(""))),
