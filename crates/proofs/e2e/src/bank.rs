@@ -13,6 +13,7 @@ use base::Rng;
 use databases::{Kind as Software, Server};
 use quorate_client::Client;
 use quorate_tx::{Coordinator, Error, MariaDb, Postgres};
+use rustix::process::Signal;
 use std::collections::BTreeSet;
 use std::fmt;
 use std::io::{BufRead, BufReader};
@@ -69,7 +70,7 @@ pub fn run(program: &Path, time: Duration, seed: u64) -> Result<Report> {
         bank.strike(&mut rng)?;
         faults += 1;
     }
-    bank.tellers.iter().try_for_each(|teller| signal(teller, "-CONT"))?;
+    bank.tellers.iter().try_for_each(|teller| signal(teller, Signal::CONT))?;
     // They get some time to work without faults: all of that must succeed in the end.
     thread::sleep(Duration::from_secs(1));
     let calm = Instant::now();
@@ -149,8 +150,8 @@ impl Bank {
                 self.tellers[teller].wait()?;
                 self.tellers[teller] = self.hire()?;
             }
-            3 => signal(&self.tellers[teller], "-STOP")?,
-            4 => signal(&self.tellers[teller], "-CONT")?,
+            3 => signal(&self.tellers[teller], Signal::STOP)?,
+            4 => signal(&self.tellers[teller], Signal::CONT)?,
             5 | 6 => {
                 let is_postgres = rng.one_in(2);
                 let server = if is_postgres { &mut self.postgres } else { &mut self.mariadb };

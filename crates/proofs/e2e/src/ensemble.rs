@@ -19,6 +19,7 @@ use crate::servers::{Config, Kind};
 use crate::signals::{signal, terminate, wait_until_stopped};
 use crate::{unbegun, waking};
 use anyhow::{Context, Result, bail, ensure};
+use rustix::process::Signal;
 use std::fmt::Write;
 use std::fs::{self, File};
 use std::net::{Ipv4Addr, SocketAddr};
@@ -246,7 +247,7 @@ impl Ensemble {
     pub fn pause(&mut self, n: usize) -> Result<()> {
         match std::mem::replace(&mut self.members[n].process, Process::Down) {
             Process::Running(child) => {
-                signal(&child, "-STOP")?;
+                signal(&child, Signal::STOP)?;
                 wait_until_stopped(&child)?;
                 self.members[n].process = Process::Paused(child);
                 Ok(())
@@ -262,7 +263,7 @@ impl Ensemble {
     pub fn resume(&mut self, n: usize) -> Result<()> {
         match std::mem::replace(&mut self.members[n].process, Process::Down) {
             Process::Paused(child) => {
-                signal(&child, "-CONT")?;
+                signal(&child, Signal::CONT)?;
                 self.members[n].process = Process::Running(child);
                 Ok(())
             }

@@ -1,24 +1,23 @@
 //! Sends signals to processes, and waits for their effects.
 
 use anyhow::{Result, bail, ensure};
+use rustix::process::{Pid, Signal, kill_process};
 use std::path::PathBuf;
-use std::process::{Child, Command, ExitStatus};
+use std::process::{Child, ExitStatus};
 use std::time::{Duration, Instant};
 use std::{fs, thread};
 
-/// Sends a signal, in the form that `kill` takes: `-STOP` for example.
+/// Sends a signal to a process.
 ///
 /// # Errors
 /// If the process is gone.
-pub fn signal(child: &Child, signal: &str) -> Result<()> {
-    let status = Command::new("kill").arg(signal).arg(child.id().to_string()).status()?;
-    ensure!(status.success(), "kill {signal}: {status}");
-    Ok(())
+pub fn signal(child: &Child, signal: Signal) -> Result<()> {
+    Ok(kill_process(Pid::from_child(child), signal)?)
 }
 
 /// Ends a process with SIGTERM, and waits for its end.
 pub(crate) fn terminate(mut child: Child) -> Result<ExitStatus> {
-    signal(&child, "-TERM")?;
+    signal(&child, Signal::TERM)?;
     let start = Instant::now();
     loop {
         if let Some(status) = child.try_wait()? {

@@ -9,6 +9,7 @@ use e2e::partner::Partner;
 use e2e::servers::{Kind, ours, reference};
 use e2e::signals::signal;
 use quorate_client::Client;
+use rustix::process::Signal;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread;
@@ -187,7 +188,7 @@ impl Fleet<'_> {
     fn is_lost(&mut self, number: usize) -> Result<()> {
         let Some(program) = self.programs.get_mut(&number) else { return Ok(()) };
         program.is_late_from = Some(Instant::now());
-        signal(&program.partner.process, "-CONT")
+        signal(&program.partner.process, Signal::CONT)
     }
 
     fn meet(&mut self, number: usize, fate: Fate) -> Result<()> {
@@ -200,7 +201,7 @@ impl Fleet<'_> {
                 let _ = program.partner.say("go");
             }
             Fate::Kill => program.partner.process.kill()?,
-            Fate::Sleep => signal(&program.partner.process, "-STOP")?,
+            Fate::Sleep => signal(&program.partner.process, Signal::STOP)?,
         }
         Ok(())
     }

@@ -5,6 +5,7 @@ use databases::{Kind as Software, Server as Database};
 use e2e::partner::Partner;
 use e2e::servers::{Config, Kind, Server, ours};
 use e2e::signals::signal;
+use rustix::process::Signal;
 use std::process::Stdio;
 
 /// The statement of docs/locks.md.
@@ -36,7 +37,7 @@ fn a_database_refuses_the_write_of_a_holder_that_slept() -> Result<()> {
     let mut sleeper = writer(&server, &store, "old")?;
     ensure!(sleeper.wait()? == "held");
     // Nobody renews the session now, and nobody ends the command.
-    signal(&sleeper.process, "-STOP")?;
+    signal(&sleeper.process, Signal::STOP)?;
     let mut next = writer(&server, &store, "new")?;
     ensure!(next.wait()? == "held");
     ensure!(next.ask("go")? == "UPDATE 1");
@@ -44,5 +45,5 @@ fn a_database_refuses_the_write_of_a_holder_that_slept() -> Result<()> {
 
     ensure!(sleeper.ask("go")? == "UPDATE 0", "the store took an old write");
     ensure!(store.run("SELECT text FROM report")? == "new");
-    signal(&sleeper.process, "-CONT")
+    signal(&sleeper.process, Signal::CONT)
 }

@@ -5,6 +5,7 @@ use databases::{Kind as Software, Server as Database};
 use e2e::bank;
 use e2e::servers::{Config, Kind, Server, cache, free_port, number_from, ours, repository};
 use e2e::signals::signal;
+use rustix::process::Signal;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
@@ -48,7 +49,7 @@ fn python_s_drivers_take_part() -> Result<()> {
         .args([&api, &postgres.parameters("postgres"), &mariadb.socket().display().to_string()])
         .status()
         .with_context(|| format!("{}: run .ci/install", python.display()))?;
-    signal(&server, "-TERM")?;
+    signal(&server, Signal::TERM)?;
     server.wait()?;
     ensure!(status.success(), "{status}");
     let tx = |words: &[&str]| -> Result<(bool, String)> {
