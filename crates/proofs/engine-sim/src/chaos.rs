@@ -21,6 +21,7 @@ pub(crate) enum Mend {
     Disk(usize),
     Rate(usize),
     Address(usize),
+    WipeBeside { member: usize, old_primary: usize, seed: u64 },
 }
 
 impl<S: Subject> World<S> {
@@ -85,6 +86,7 @@ impl<S: Subject> World<S> {
             Fault::Wipe => return self.wipe(member, &mut rng),
             Fault::OldCopy => return self.restore_copy(member),
             Fault::ReusedAddress => return self.reuse_address(member, hold),
+            Fault::WipeAfterFailover => self.replace_primary(member, &mut rng),
             Fault::StoreFailure => self.members[member].store_fails = true,
             Fault::Reconfigure => return self.reconfigure(&mut rng),
             Fault::Transfer => return self.transfer(member),
@@ -126,6 +128,24 @@ impl<S: Subject> World<S> {
             let lasts = hold * rng.below(100) as u32 / 100;
             self.schedule(begins, Event::Mend(Mend::Block(cut, lasts)));
         }
+    }
+
+    /// Isolates the primary until the others have had time to elect another one.
+    fn replace_primary(&mut self, member: usize, rng: &mut Rng) {
+        let Some(old_primary) = self.primary().filter(|primary| *primary != member) else { return };
+        let failover = self.unit * rng.between(2, 5) as u32;
+        let seed = rng.next_u64();
+        self.schedule(failover, Event::Mend(Mend::WipeBeside { member, old_primary, seed }));
+        self.cut(Cut::Isolate, old_primary, failover, rng);
+    }
+
+    /// Wipes a member, which thus forgets the failover, and cuts it and the old primary off from
+    /// all others. If the member counted, these two might be a quorum.
+    fn wipe_beside(&mut self, member: usize, old_primary: usize, rng: &mut Rng) -> Step {
+        let is_inside = |other: usize| other == member || other == old_primary;
+        let crosses = |(from, to): &(usize, usize)| is_inside(*from) != is_inside(*to);
+        self.block_for(pairs(self.members.len()).filter(crosses).collect(), self.unit * 8);
+        self.wipe(member, rng)
     }
 
     fn reset_some(&mut self, rng: &mut Rng) {
@@ -172,6 +192,9 @@ impl<S: Subject> World<S> {
             Mend::Disk(member) => self.members[member].disk_factor = 1,
             Mend::Address(member) => return self.return_address(member),
             Mend::Rate(member) => self.set_rate(member, UNIT),
+            Mend::WipeBeside { member, old_primary, seed } => {
+                return self.wipe_beside(member, old_primary, &mut Rng::new(seed));
+            }
         }
         Ok(())
     }

@@ -90,6 +90,8 @@ pub(crate) struct Judge {
     requests: BTreeMap<u64, Option<Zxid>>,
     /// Voters whose disk was wiped, and that have no state since. They have no vote.
     pub(crate) lost: Vec<bool>,
+    /// What each lost member held before the loss.
+    forgotten: Vec<Chain>,
     /// Members that have no vote yet, because they came too late to found the ensemble.
     pub(crate) waiting: Vec<bool>,
     /// How often a member has got its vote back.
@@ -121,6 +123,7 @@ impl Judge {
             established: BTreeMap::new(),
             requests: BTreeMap::new(),
             lost: vec![false; members],
+            forgotten: vec![Chain::ROOT; members],
             waiting: vec![false; members],
             readmitted: 0,
         }
@@ -285,6 +288,9 @@ impl Judge {
 
     /// Records that a disk was wiped. A member that may have voted loses its vote with the disk.
     pub(crate) fn wiped(&mut self, index: usize) {
+        if !self.lost[index] {
+            self.forgotten[index] = self.holdings[index].tip;
+        }
         self.lost[index] = self.may_have_voted(index);
         self.holdings[index] = Holding::default();
     }
@@ -303,9 +309,15 @@ impl Judge {
         let positions: Vec<usize> = self.holdings.iter().map(|h| self.position(h.tip)).collect();
         let has_all = |member: usize| positions[member] >= self.order.len();
         let decided = self.describe(self.frontier());
-        // A disk that is lost now did hold the entry when it was decided.
         let holds = |member: usize| self.lost[member] || has_all(member);
-        if !self.configuration(self.frontier()).quorums.is_quorum(holds) {
+        let quorums = &self.configuration(self.frontier()).quorums;
+        // A lost member counts only for what it held before, unless no quorum can do without it.
+        let counts = |member: usize| match self.lost[member] {
+            true if !quorums.is_quorum(|other| other != member) => true,
+            true => self.position(self.forgotten[member]) >= self.order.len(),
+            false => has_all(member),
+        };
+        if !quorums.is_quorum(counts) {
             let evidence = format!("{decided} is decided and durable up to {positions:?}");
             return violated("what is decided is durable at a quorum", evidence);
         }

@@ -61,6 +61,8 @@ pub enum Fault {
     OldCopy,
     /// A member of another ensemble runs at a member's address.
     ReusedAddress,
+    /// A voter is wiped after the primary was replaced, and then reaches only that old primary.
+    WipeAfterFailover,
     /// An operator changes the members.
     Reconfigure,
     /// An operator wants another member to lead.
@@ -99,8 +101,13 @@ impl Fault {
 
     /// The faults that only engines survive whose members store their ensemble's identity. A copy
     /// takes one strike to be made and another to be restored, at the same member.
-    pub(crate) const OF_IDENTITIES: [Fault; 4] =
-        [Fault::OldCopy, Fault::OldCopy, Fault::OldCopy, Fault::ReusedAddress];
+    pub(crate) const OF_IDENTITIES: [Fault; 5] = [
+        Fault::OldCopy,
+        Fault::OldCopy,
+        Fault::OldCopy,
+        Fault::ReusedAddress,
+        Fault::WipeAfterFailover,
+    ];
 }
 
 /// The parameters of a run.
