@@ -33,6 +33,8 @@ pub(crate) struct Follower {
     letters: VecDeque<(u64, Bytes)>,
     /// Whether this leader has sent a state in place of the log.
     has_fetched: bool,
+    /// Whether entries of this leader were ignored while an earlier leader's state was installed.
+    has_ignored_entries: bool,
     /// How far the log must be applied before the service may serve.
     whole: Whole,
 }
@@ -144,7 +146,12 @@ impl Raft {
         let Role::Follower(follower) = &mut self.role else { return Ok(()) };
         let core = &mut self.core;
         if core.fetching.is_some() {
+            follower.has_ignored_entries |= !append.entries.is_empty();
             return Ok(()); // nothing is logged behind a state that is to come
+        }
+        // The leader takes it that nothing is lost on a connection, and would not send them again.
+        if follower.has_ignored_entries {
+            return Err("its entries came while an earlier leader's state was installed".to_owned());
         }
         let Append { prev_index, prev_term, commit, entries } = append;
         follower.whole.says(commit);

@@ -231,3 +231,18 @@ fn one_state_is_enough_beside_writes() {
     (room.setup.limits.recent_entries, room.setup.limits.append_size_max) = (1, 100);
     ::room::scenarios::one_state_is_enough_beside_writes(room);
 }
+
+#[test]
+fn entries_that_came_while_an_old_leaders_state_was_installed_are_sent_again() {
+    let mut room = behind();
+    room.start(3);
+    room.hold_disk(3);
+    room.run(ms(500));
+    // A new entry would reveal the gap, so there is none after the one that begins the term.
+    room.give(1, broadcast::Input::TransferRequested { to: NodeId(2) });
+    room.until("2 leads", |room| room.primary() == Some(2));
+    room.run(ms(300));
+    room.release_disk(3);
+    room.run(ms(2_000));
+    assert_eq!(room.status(3).committed, room.status(2).committed);
+}
