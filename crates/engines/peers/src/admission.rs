@@ -54,6 +54,8 @@ pub struct Admission {
     /// The token of this disk; `None` if the host does not store identities.
     disk: Option<u64>,
     is_lost: bool,
+    /// Whether it has been lost since it joined with an empty disk, and so has never voted.
+    is_newcomer: bool,
     starts: Starts,
     initial: Configuration,
     files: Files,
@@ -82,6 +84,7 @@ impl Admission {
             identity: Identity { stage: Stage::Upgrading, tokens: Vec::new() },
             disk: None,
             is_lost,
+            is_newcomer: false,
             starts: Starts::default(),
             initial: initial.clone(),
             files: Files::default(),
@@ -119,6 +122,7 @@ impl Admission {
             disk
         };
         admission.disk = Some(disk);
+        admission.is_newcomer = registers::get(log, registers::NEWCOMER) == Some(1);
         admission.starts = Starts::recover(log, disk, rng);
         admission
     }
@@ -235,6 +239,15 @@ impl Admission {
             (Stage::Final, Stage::Final) => self.merge(theirs, effects),
         }
         self.compare_starts(from, peer, effects);
+        // Founders may have seen different quorums. One that counted on this member may need its
+        // vote for the first election, although the member met another founder first. A single token
+        // may come from an upgrade, and says nothing about founders.
+        let is_founder = self.identity.stage == Stage::Final
+            && self.identity.tokens.len() > 1
+            && self.disk.is_some_and(|disk| self.identity.tokens.contains(&disk));
+        if self.is_newcomer && is_founder {
+            self.readmit(effects);
+        }
         let knows_origin = !peer.is_lost && theirs.stage != Stage::Empty && !peer.origin.is_empty();
         if self.is_lost && self.origin.is_empty() && knows_origin {
             (self.origin, self.is_origin_new, self.is_changed) = (peer.origin.clone(), true, true);
@@ -301,7 +314,9 @@ impl Admission {
             ));
         }
         self.origin.clear();
+        let is_newcomer = !self.is_lost;
         self.lose("its data directory was empty, and the ensemble has data", effects);
+        self.set_newcomer(is_newcomer, effects);
         Ok(())
     }
 
@@ -334,6 +349,7 @@ impl Admission {
             return;
         }
         if self.starts.is_before(peer.seen) {
+            self.set_newcomer(false, effects);
             self.lose(
                 "its data directory is an older copy: a peer has seen a later start",
                 effects,
@@ -395,6 +411,7 @@ impl Admission {
     pub(crate) fn readmit(&mut self, effects: &mut Effects<'_>) {
         if self.is_lost && !self.is_empty() {
             (self.is_lost, self.is_changed) = (false, true);
+            self.set_newcomer(false, effects);
             self.set(LOST, 0, effects);
             notify(Notice::VoteRestored, effects.out);
         }
@@ -405,6 +422,12 @@ impl Admission {
             (self.is_lost, self.is_changed, self.founds_at) = (true, true, None);
             self.set(LOST, 1, effects);
             notify(Notice::VoteSuspended { reason }, effects.out);
+        }
+    }
+
+    fn set_newcomer(&mut self, is_newcomer: bool, effects: &mut Effects<'_>) {
+        if std::mem::replace(&mut self.is_newcomer, is_newcomer) != is_newcomer {
+            self.set(registers::NEWCOMER, is_newcomer.into(), effects);
         }
     }
 

@@ -91,6 +91,13 @@ impl Net {
         these.into_iter().for_each(|(conn, side)| self.leave(conn, side));
     }
 
+    /// The host of a member loses power: its peers do not learn that the connections have ended.
+    pub fn leave_half_open(&mut self, node: u64) {
+        // No member has the id 0, so a later process does not take these sides for its own.
+        let sides = self.conns.values_mut().flatten().filter(|side| side.node == node);
+        sides.for_each(|side| (side.node, side.gone) = (0, true));
+    }
+
     /// A connection breaks at once for both.
     pub fn reset(&mut self, conn: u64) {
         if let Some(sides) = self.conns.get_mut(&conn) {

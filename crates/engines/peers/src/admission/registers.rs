@@ -6,6 +6,8 @@ use broadcast::{Log, Record};
 /// The register that is 1 while a member may have forgotten what it acknowledged. A host gives it
 /// back as `is_lost`.
 pub const LOST: &str = "lost";
+/// 1 while a member that joined with an empty disk has not had a vote yet.
+pub(super) const NEWCOMER: &str = "newcomer";
 /// The token of this disk.
 pub(super) const DISK: &str = "disk";
 /// The number of this member's latest start.

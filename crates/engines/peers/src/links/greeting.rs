@@ -129,9 +129,10 @@ impl Links {
         self.announce(effects.out);
         let Some(link) = self.links.get_mut(&id) else { return Next::Nothing };
         (link.node, link.stage) = (Some(from), Stage::Ready);
-        let is_introduced = link.peer.is_some();
-        if is_introduced {
-            self.retire_old_links(from, now);
+        let start = link.peer.as_ref().map(|peer| peer.start);
+        let is_introduced = start.is_some();
+        if let Some(start) = start {
+            self.retire_old_links(from, start, now);
         }
         if !id.is_accepted() {
             return Next::Ready(from);
@@ -221,9 +222,15 @@ impl Links {
     }
 
     /// A member has introduced itself, so connections to it without an introduction were a mistake.
-    fn retire_old_links(&mut self, node: NodeId, now: Time) {
+    /// One to an earlier disk of the member may still be half open, and an empty member must not
+    /// found an ensemble with that disk's token.
+    fn retire_old_links(&mut self, node: NodeId, start: u64, now: Time) {
+        let is_empty = self.admission.is_empty();
         let is_old = |link: &&mut Link| {
-            link.node == Some(node) && link.stage == Stage::Ready && link.peer.is_none()
+            let peer = link.peer.as_ref();
+            link.node == Some(node)
+                && link.stage == Stage::Ready
+                && peer.is_none_or(|peer| is_empty && !is_same_disk(peer.start, start))
         };
         self.links.values_mut().filter(is_old).for_each(|link| link.retired = Some(now));
     }

@@ -120,6 +120,7 @@ impl Links {
 fn introductions(links: &std::collections::BTreeMap<LinkId, super::Link>) -> Peers<'_> {
     let ready = links.values().rev().filter(|link| link.stage == Stage::Ready);
     ready
+        .filter(|link| link.retired.is_none())
         .filter_map(|link| Some::<(_, &Introduction)>((link.node?, link.peer.as_deref()?)))
         .collect()
 }

@@ -63,6 +63,40 @@ fn a_quorum_of_empty_members_waits_for_the_others_before_it_founds() {
 }
 
 #[test]
+fn a_half_open_connection_to_a_wiped_disk_founds_nothing() {
+    let mut room = prepared(&[1, 2, 3, 4, 5]);
+    [1, 2].into_iter().for_each(|id| room.start(id));
+    room.run(ms(300));
+    room.net.leave_half_open(2);
+    wipe(&mut room, 2);
+    (2..=5).for_each(|id| room.start(id));
+    room.run(ms(5_000));
+    assert!((1..=5).all(|id| votes(&room, id) && identity(&room, id) == identity(&room, 1)));
+    assert!(identity(&room, 1).is_some());
+}
+
+#[test]
+fn founders_that_saw_different_quorums_elect_a_leader() {
+    let mut room = prepared(&[1, 2, 3, 4]);
+    [(1, 2), (3, 4), (2, 4)].into_iter().for_each(|(one, other)| room.cut(one, other));
+    (1..=4).for_each(|id| room.start(id));
+    room.run(ms(500));
+    // Member 1 founds with 3 and 4, and member 3 with 1 and 2, but no message of theirs arrives.
+    (1..=4).for_each(|id| room.isolate(id));
+    room.run(ms(3_000));
+    [2, 4].into_iter().for_each(|id| room.restart(id));
+    for (one, other) in [(1, 2), (3, 4)] {
+        room.net.unblock(one, other);
+        room.net.unblock(other, one);
+    }
+    room.run(ms(3_000));
+    assert!([2, 4].into_iter().all(|id| identity(&room, id).is_some() && !votes(&room, id)));
+    room.restart(2);
+    room.heal_anew();
+    room.elect();
+}
+
+#[test]
 fn an_empty_member_that_cannot_dial_joins_its_callers_after_a_while() {
     let mut room = founded(&[1, 2, 3]);
     wipe(&mut room, 3);
