@@ -25,6 +25,8 @@ pub(super) struct Setup {
     /// The setting in a member's file, and the origin that its service finds at its start.
     pub(super) files: BTreeMap<u64, &'static str>,
     pub(super) origins: BTreeMap<u64, (&'static str, Evidence)>,
+    /// Whether the members are started with all their registers, as a server does.
+    pub(super) stores_identity: bool,
 }
 
 /// What was ever seen.
@@ -59,6 +61,7 @@ impl Protocol for Setup {
             odd: None,
             files: BTreeMap::new(),
             origins: BTreeMap::new(),
+            stores_identity: false,
         }
     }
 
@@ -83,8 +86,11 @@ impl Protocol for Setup {
             applied: disk.applied(),
             is_lost: disk.is_lost(),
         };
-        let mut replica =
-            Replica::recover(config, durable, BTreeMap::new(), rng, now, out).expect("a good disk");
+        let replica = match self.stores_identity {
+            true => Replica::open(config, disk.log(), BTreeMap::new(), rng, now, out),
+            false => Replica::recover(config, durable, BTreeMap::new(), rng, now, out),
+        };
+        let mut replica = replica.expect("a good disk");
         replica.set_file_settings(self.files.get(&node.0).iter().map(|s| s.to_string()).collect());
         if let Some((origin, evidence)) = self.origins.get(&node.0) {
             replica.set_origin(now, &[origin.to_string()], *evidence, out);
