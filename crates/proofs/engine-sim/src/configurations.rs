@@ -80,10 +80,10 @@ impl Judge {
 
     /// Whether enough of these voters still have their vote to be a majority. A voter whose disk
     /// was wiped has none.
-    pub(crate) fn is_able(&self, members: &Members) -> bool {
+    pub(crate) fn is_able(&self, members: &Members, has_forgotten: impl Fn(usize) -> bool) -> bool {
         let votes = |node: &&NodeId| {
             let index = self.nodes.iter().position(|other| other == *node);
-            index.is_some_and(|index| self.has_vote(index))
+            index.is_some_and(|index| self.has_vote(index) && !has_forgotten(index))
         };
         let (able, all) = (members.voters.iter().filter(votes).count(), members.voters.len());
         match usize::from(self.accept).min(all) {

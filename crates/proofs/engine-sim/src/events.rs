@@ -200,8 +200,8 @@ impl<S: Subject> World<S> {
         while self.phase != Phase::Done {
             let Some(due) = self.queue.pop() else { break };
             ending = self.step(due);
-            if ending.is_ok() && self.counts.steps > STEPS_MAX {
-                ending = violated("a run ends", format!("{STEPS_MAX} steps"));
+            if ending.is_ok() && self.has_run_too_long() {
+                ending = violated("a run ends", format!("{} steps", self.counts.steps));
             }
             if ending.is_err() {
                 break;
@@ -228,6 +228,16 @@ impl<S: Subject> World<S> {
         let lines = self.lines.into_kept();
         let violation = ending.err().map(|violation| (self.now, violation));
         Report { seed, violation, hash: self.hash, counts: self.counts, lines }
+    }
+
+    /// Without a quorum, members may repeat their votes to each other for the whole run. That is
+    /// their configured rate, and no loop.
+    fn has_run_too_long(&self) -> bool {
+        let repeated = self.subject.repeats_votes_every().map_or(0, |interval| {
+            let rounds = self.now.0 / interval.as_nanos() as u64;
+            rounds * (self.members.len() as u64).pow(2) * STEPS_PER_VOTE
+        });
+        self.counts.steps > STEPS_MAX + repeated
     }
 
     fn step(&mut self, due: Due) -> Step {
@@ -476,6 +486,8 @@ impl<E: Machine<Input = Input, Output = broadcast::Output>> Member<E> {
 
 /// A run with more events than this counts as one that does not end.
 const STEPS_MAX: u64 = 1_000_000;
+/// A vote may need a new connection, and arrive in pieces.
+const STEPS_PER_VOTE: u64 = 4;
 /// The most times that a member's timer may expire while no time passes. An engine that does not
 /// move its deadline would spin for ever.
 const SPINS_MAX: u32 = 1000;

@@ -210,6 +210,12 @@ pub trait Subject: Clone + Send + Sync + 'static {
     /// in this unit.
     fn patience(&self) -> Duration;
 
+    /// The longest interval at which a member without a leader repeats its vote to all others, if
+    /// that does not depend on [`Subject::patience`].
+    fn repeats_votes_every(&self) -> Option<Duration> {
+        None
+    }
+
     /// How long the members may take until they decide again, once faults have ended and a quorum
     /// is connected.
     fn settles_within(&self) -> Duration;

@@ -56,7 +56,11 @@ impl<S: Subject> World<S> {
         }
         let may_be = |engine| is_asked || self.subject.may_reconfigure(engine, &target);
         let engine = self.members[primary].host.engine.as_ref();
-        if !self.judge.is_able(&target) || !engine.is_some_and(may_be) {
+        // An observer on an old copy of its disk loses its vote too, as soon as it connects. A
+        // server counts only connected members for a new quorum.
+        let has_forgotten =
+            |member: usize| self.members[member].host.tampering.forgot.is_some_and(|at| at >= 0);
+        if !self.judge.is_able(&target, has_forgotten) || !engine.is_some_and(may_be) {
             return Ok(());
         }
         let id = self.next_id;

@@ -128,6 +128,10 @@ impl Subject for ZabSubject {
         !is_pending && target.voters.len() >= 2 && synced * 2 > target.voters.len()
     }
 
+    fn repeats_votes_every(&self) -> Option<Duration> {
+        Some(self.limits.notify_max)
+    }
+
     fn patience(&self) -> Duration {
         self.limits.sync_time()
     }
