@@ -90,6 +90,7 @@ pub const TARGETS: &[Target] = &[
     heavy("start_script", config::start_script, 16 << 20, 1024),
     target("four_letter_word", words::word),
     target("key_store", stores::jks),
+    target("pem_file", stores::pem),
     target("ocsp_answer", stores::ocsp),
     target("revocation_list", stores::revocation_list),
     target("access_list", access::list),

@@ -8,6 +8,13 @@ pub(crate) fn jks(data: &[u8]) {
     }
 }
 
+/// The bytes as a PEM file: its blocks decode to fewer bytes than it has.
+pub(crate) fn pem(data: &[u8]) {
+    if let Ok(blocks) = tls::pem_blocks(data) {
+        assert!(blocks.iter().map(|(_, content)| content.len()).sum::<usize>() <= data.len());
+    }
+}
+
 /// The bytes as an answer of OCSP, in all of its layers.
 pub(crate) fn ocsp(data: &[u8]) {
     if let Ok(statuses) = tls::ocsp_statuses(data) {

@@ -6,14 +6,15 @@
 //! logged once.
 
 use crate::error::Error;
+use crate::expiry::Expiry;
 use crate::identity;
 use crate::names::{self, Host};
-use crate::purpose::in_plain_words;
+use crate::purpose::{Purpose, in_plain_words};
 use crate::reload::{self, Current};
 use crate::trust::{Clients, Servers, Trust};
 use rustls::client::Resumption;
 use rustls::crypto::{CryptoProvider, ring};
-use rustls::pki_types::ServerName;
+use rustls::pki_types::{ServerName, UnixTime};
 use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{NoServerSessionStorage, ResolvesServerCert, WebPkiClientVerifier};
 use rustls::sign::SingleCertAndKey;
@@ -24,7 +25,6 @@ use std::sync::Arc;
 use tls_options::{ClientAuth, Options, Version};
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio_rustls::{TlsAcceptor, TlsConnector, client, server};
-use webpki::KeyUsage;
 
 /// Accepts connections.
 #[derive(Debug)]
@@ -49,6 +49,7 @@ struct ServerParts {
     /// `None` if clients are not asked for certificates.
     trust: Option<Arc<Trust>>,
     is_mandatory: bool,
+    expiry: Option<Expiry>,
 }
 
 impl Server {
@@ -57,8 +58,20 @@ impl Server {
     /// # Errors
     /// If a file cannot be used, or the settings cannot work together.
     pub fn open(options: Options) -> Result<Server, Error> {
-        let current = reload::open(&options, server_side)?;
+        let current = reload::open(&options, server_side, Some(warn_of_expiry))?;
         Ok(Server { options, current })
+    }
+
+    /// When the present certificate, or a CA above it, expires.
+    #[must_use]
+    pub fn expiry(&self) -> Option<Expiry> {
+        self.current.get().parts.expiry.clone()
+    }
+
+    /// Whether a client needs a certificate.
+    #[must_use]
+    pub fn needs_client_certificate(&self) -> bool {
+        self.options.client_auth == ClientAuth::Need
     }
 
     /// The configuration for a connection that begins now. It neither checks the names of clients nor
@@ -83,7 +96,7 @@ impl Server {
         let mut stream = TlsAcceptor::from(config).accept(stream).await.map_err(in_plain_words)?;
         if let Some(trust) = &side.parts.trust {
             let shown = stream.get_ref().1.peer_certificates();
-            if let Err(error) = trust.ask(shown, KeyUsage::client_auth()).await {
+            if let Err(error) = trust.ask(shown, Purpose::Client).await {
                 let _ = stream.shutdown().await; // it ends in any case
                 return Err(error);
             }
@@ -111,7 +124,9 @@ impl ServerParts {
             ClientAuth::None => None,
             ClientAuth::Want | ClientAuth::Need => Some(trust(options, &provider)?),
         };
+        let trusted = trust.as_ref().map_or(&[][..], |trust| &trust.certificates);
         Ok(ServerParts {
+            expiry: Expiry::of(&identity.cert, trusted),
             versions: versions(options)?,
             identity: Arc::new(SingleCertAndKey::from(identity)),
             trust,
@@ -148,6 +163,14 @@ fn server_side(options: &Options) -> Result<ServerSide, Error> {
     Ok(ServerSide { config, parts })
 }
 
+fn warn_of_expiry(options: &Options, side: &ServerSide) {
+    let now = i64::try_from(UnixTime::now().as_secs()).unwrap_or(i64::MAX);
+    let warning = side.parts.expiry.as_ref().and_then(|expiry| expiry.warning(now));
+    if let Some((warning, store)) = warning.zip(options.key_store.as_ref()) {
+        tracing::warn!(key_store = %store.path.display(), "{warning}");
+    }
+}
+
 /// Opens connections.
 #[derive(Debug)]
 pub struct Client {
@@ -167,7 +190,7 @@ impl Client {
     /// # Errors
     /// If a file cannot be used, or the settings cannot work together.
     pub fn open(options: Options) -> Result<Client, Error> {
-        Ok(Client { current: reload::open(&options, client_side)?, options })
+        Ok(Client { current: reload::open(&options, client_side, None)?, options })
     }
 
     /// The configuration for a connection that begins now. It asks nobody whether the server's
@@ -241,7 +264,7 @@ impl ClientSide {
         let mut stream =
             TlsConnector::from(config).connect(name, stream).await.map_err(in_plain_words)?;
         let shown = stream.get_ref().1.peer_certificates();
-        if let Err(error) = self.trust.ask(shown, KeyUsage::server_auth()).await {
+        if let Err(error) = self.trust.ask(shown, Purpose::Server).await {
             let _ = stream.shutdown().await; // it ends in any case
             return Err(error);
         }

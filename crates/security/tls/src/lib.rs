@@ -10,25 +10,29 @@
 
 mod endpoint;
 mod error;
+mod expiry;
 mod identity;
 mod link;
 mod names;
+mod path;
 mod purpose;
 mod reload;
 mod revocation;
 mod session;
+mod signature;
+mod signer;
 mod store;
 mod subject;
 mod trust;
-mod v1;
 
 pub use endpoint::{Client, Server, cryptography};
 pub use error::Error;
+pub use expiry::Expiry;
 #[doc(hidden)]
 pub use revocation::{ocsp_statuses, revocation_list};
 pub use session::{Now, Session};
 #[doc(hidden)]
-pub use store::jks_entries;
+pub use store::{jks_entries, pem_blocks};
 pub use subject::subject;
 pub use tls_options::{ClientAuth, Format, Online, Options, Password, Store, Version};
 pub use tokio_rustls::{client, rustls, server};

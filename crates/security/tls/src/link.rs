@@ -1,51 +1,25 @@
 //! A certificate and the authority that signed it: one step of the way from a trusted certificate
 //! down to that of the other side.
 
+use crate::path;
+use crate::purpose::Purpose;
+use crate::signature::{Key, Method, Refusal};
 use der::asn1::{AnyRef, BitStringRef};
 use der::{Decode, Encode, Sequence, Tag};
-use rustls::pki_types::{
-    CertificateDer, SignatureVerificationAlgorithm, SubjectPublicKeyInfoDer, TrustAnchor, UnixTime,
-};
+use rustls::pki_types::{CertificateDer, TrustAnchor, UnixTime};
 use std::fmt;
-use webpki::{Cert, EndEntityCert, KeyUsage, RawPublicKeyEntity};
-
-/// The algorithms by which signatures are checked.
-pub(crate) type Algorithms = &'static [&'static dyn SignatureVerificationAlgorithm];
+use x509_parser::prelude::{FromDer, X509Certificate};
 
 /// A certificate whose signature by this issuer has been checked.
 #[derive(Clone, Debug)]
 pub(crate) struct Link {
     pub(crate) certificate: CertificateDer<'static>,
     pub(crate) issuer: TrustAnchor<'static>,
+    /// Whether the issuer's `keyUsage` lets it sign revocation lists.
+    pub(crate) issuer_signs_lists: bool,
 }
 
 impl Link {
-    /// The steps from one of these trusted certificates down to the first of this chain.
-    ///
-    /// # Errors
-    /// If there is no such way.
-    pub(crate) fn path(
-        chain: &[CertificateDer<'_>],
-        trusted: &[TrustAnchor<'_>],
-        usage: KeyUsage,
-        now: UnixTime,
-        algorithms: Algorithms,
-    ) -> Result<Vec<Link>, webpki::Error> {
-        let (own, others) = chain.split_first().ok_or(webpki::Error::UnknownIssuer)?;
-        let own = EndEntityCert::try_from(own)?;
-        let path = own.verify_for_usage(algorithms, trusted, others, now, usage, None, None)?;
-        let mut links = Vec::new();
-        let mut certificate = own.der().into_owned();
-        for issuer in path.intermediate_certificates() {
-            let next = issuer.der().into_owned();
-            links.push(Link { certificate, issuer: anchor(issuer)? });
-            certificate = next;
-        }
-        links.push(Link { certificate, issuer: path.anchor().to_owned() });
-        links.reverse();
-        Ok(links)
-    }
-
     /// The issuer's name, as a whole element.
     pub(crate) fn issuer_name(&self) -> der::Result<Vec<u8>> {
         AnyRef::new(Tag::Sequence, &self.issuer.subject)?.to_der()
@@ -57,34 +31,29 @@ impl Link {
         Ok(PublicKey::from_der(&key)?.bits.raw_bytes().to_vec())
     }
 
-    /// Whether the issuer has signed the certificate. For those that a path has, it has.
-    pub(crate) fn is_right(&self, algorithms: Algorithms) -> bool {
-        let Ok(signed) = Signed::from_der(&self.certificate) else { return false };
-        signed
-            .data
-            .to_der()
-            .is_ok_and(|text| self.is_by_issuer(signed.signature(&text), algorithms))
+    /// Checks that the issuer has signed the certificate.
+    pub(crate) fn verify(&self) -> Result<(), Refusal> {
+        let signed = Signed::from_der(&self.certificate)?;
+        signed.signature(&signed.data.to_der()?).verify(&self.issuer_public_key()?)
     }
 
     /// Whether the issuer has signed this.
-    pub(crate) fn is_by_issuer(&self, signed: Signature<'_>, algorithms: Algorithms) -> bool {
-        self.issuer_public_key().is_ok_and(|key| signed.is_by(&key.into(), algorithms))
+    pub(crate) fn is_by_issuer(&self, signed: Signature<'_>) -> bool {
+        self.issuer_public_key().is_ok_and(|key| signed.verify(&key).is_ok())
     }
 
-    /// Whether the issuer has given somebody, who has this certificate, the right to sign answers of
-    /// OCSP, and that one has signed this.
+    /// Whether the holder of this certificate has signed this, and the issuer lets it sign OCSP
+    /// responses.
     pub(crate) fn is_by_delegate(
         &self,
         delegate: &CertificateDer<'_>,
         signed: Signature<'_>,
         now: UnixTime,
-        algorithms: Algorithms,
     ) -> bool {
-        let Ok(delegate) = EndEntityCert::try_from(delegate) else { return false };
         let issuer = std::slice::from_ref(&self.issuer);
-        let usage = KeyUsage::required(OCSP_SIGNING);
-        signed.is_by(&delegate.subject_public_key_info(), algorithms)
-            && delegate.verify_for_usage(algorithms, issuer, &[], now, usage, None, None).is_ok()
+        path::find((delegate, &[]), issuer, Purpose::OcspResponder, now).is_ok()
+            && X509Certificate::from_der(delegate)
+                .is_ok_and(|(_, delegate)| signed.verify(delegate.public_key().raw).is_ok())
     }
 
     fn issuer_public_key(&self) -> der::Result<Vec<u8>> {
@@ -110,13 +79,8 @@ pub(crate) struct Signature<'a> {
 }
 
 impl Signature<'_> {
-    fn is_by(&self, key: &SubjectPublicKeyInfoDer<'_>, algorithms: Algorithms) -> bool {
-        let Ok(key) = RawPublicKeyEntity::try_from(key) else { return false };
-        // One identifier may stand for several algorithms here, one for each kind of key.
-        algorithms
-            .iter()
-            .filter(|algorithm| algorithm.signature_alg_id().as_ref() == self.algorithm)
-            .any(|algorithm| key.verify_signature(*algorithm, self.text, self.signature).is_ok())
+    fn verify(&self, key: &[u8]) -> Result<(), Refusal> {
+        Key::read(key)?.verify(Method::read(self.algorithm)?, self.text, self.signature)
     }
 }
 
@@ -140,22 +104,9 @@ impl<'a> Signed<'a> {
     }
 }
 
+/// A `SubjectPublicKeyInfo`.
 #[derive(Sequence)]
-struct PublicKey<'a> {
-    algorithm: AnyRef<'a>,
-    bits: BitStringRef<'a>,
+pub(crate) struct PublicKey<'a> {
+    pub(crate) algorithm: AnyRef<'a>,
+    pub(crate) bits: BitStringRef<'a>,
 }
-
-/// A certificate as one that others are checked against.
-fn anchor(certificate: &Cert<'_>) -> Result<TrustAnchor<'static>, webpki::Error> {
-    let key = certificate.subject_public_key_info();
-    let key = AnyRef::from_der(key.as_ref()).map_err(|_| webpki::Error::BadDer)?;
-    Ok(TrustAnchor {
-        subject: certificate.subject().to_vec().into(),
-        subject_public_key_info: key.value().to_vec().into(),
-        name_constraints: None,
-    })
-}
-
-/// The purpose "OCSP signing" of a certificate, 1.3.6.1.5.5.7.3.9.
-const OCSP_SIGNING: &[u8] = &[0x2B, 6, 1, 5, 5, 7, 3, 9];

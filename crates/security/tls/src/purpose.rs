@@ -1,28 +1,34 @@
-//! What a certificate may be used for: the rules of RFC 5280 and of the JDK's validator that the
-//! TLS library leaves out.
-//!
-//! The library lets every trusted certificate issue others, and ignores `keyUsage`. So it is given
-//! only those certificates as issuers that pass [`check_issuer`].
+//! What a certificate may be used for, by its extensions: the rules of RFC 5280 and of the JDK's
+//! validator, apart from those that [`crate::path`] leaves to its library.
 
-use rustls::pki_types::CertificateDer;
 use rustls::{CertificateError, OtherError};
 use std::io;
 use std::sync::Arc;
-use x509_parser::prelude::{FromDer, ParsedExtension, X509Certificate, X509Version};
+use x509_parser::prelude::{
+    FromDer, ParsedExtension, PolicyConstraints, X509Certificate, X509Extension, X509Version,
+};
 
-/// The side of a connection that presents a certificate.
+/// What the holder of a certificate wants to be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Side {
+pub(crate) enum Purpose {
     Client,
     Server,
+    OcspResponder,
 }
 
 /// Why a certificate is refused, in words for the operator.
-#[derive(Debug, thiserror::Error)]
+#[derive(Clone, Debug, thiserror::Error)]
 #[error("the certificate {subject} {reason}")]
 pub(crate) struct Misuse {
     subject: String,
-    reason: &'static str,
+    reason: String,
+}
+
+impl Misuse {
+    pub(crate) fn new(certificate: &[u8], reason: impl Into<String>) -> Misuse {
+        let subject = crate::subject(&certificate.into()).unwrap_or_default();
+        Misuse { subject, reason: reason.into() }
+    }
 }
 
 impl From<Misuse> for rustls::Error {
@@ -50,29 +56,87 @@ pub(crate) fn check_issuer(certificate: &[u8]) -> Result<(), Misuse> {
     })
 }
 
-/// Checks that a certificate may authenticate this side. Every supported cipher suite has it sign.
-pub(crate) fn check_peer(certificate: &[u8], side: Side) -> Result<(), Misuse> {
+/// Checks that a CA that is not in the trust store may issue certificates for this purpose.
+///
+/// Deviation: the JDK ignores the `extendedKeyUsage` of a CA. OpenSSL and Go honour it, and it is
+/// how an organization limits one of its CAs to servers.
+pub(crate) fn check_intermediate(certificate: &[u8], purpose: Purpose) -> Result<(), Misuse> {
+    check_issuer(certificate)?;
+    check(certificate, |parsed| check_extensions(parsed, purpose))
+}
+
+/// Checks that a certificate may serve this purpose. Every supported cipher suite has it sign.
+pub(crate) fn check_peer(certificate: &[u8], purpose: Purpose) -> Result<(), Misuse> {
     check(certificate, |parsed| {
         let usage = parsed.key_usage();
-        if !usage.is_ok_and(|found| found.is_none_or(|it| it.value.digital_signature())) {
+        let signs = usage.is_ok_and(|found| found.is_none_or(|it| it.value.digital_signature()));
+        if !signs && purpose != Purpose::OcspResponder {
             return Err("may not be used for TLS: its keyUsage lacks digitalSignature");
+        }
+        if purpose == Purpose::OcspResponder && matches!(parsed.extended_key_usage(), Ok(None)) {
+            return Err(NO_RESPONDER);
         }
         for extension in parsed.extensions() {
             let ParsedExtension::NSCertType(kind) = extension.parsed_extension() else { continue };
-            match side {
-                Side::Client if !kind.ssl_client() => return Err("lacks client in its nsCertType"),
-                Side::Server if !kind.ssl_server() => return Err("lacks server in its nsCertType"),
-                Side::Client | Side::Server => {}
+            if purpose == Purpose::Client && !kind.ssl_client() {
+                return Err("lacks client in its nsCertType");
+            }
+            if purpose == Purpose::Server && !kind.ssl_server() {
+                return Err("lacks server in its nsCertType");
             }
         }
         Ok(())
+    })?;
+    check(certificate, |parsed| check_extensions(parsed, purpose))
+}
+
+/// Whether a CA may sign revocation lists.
+pub(crate) fn signs_lists(certificate: &[u8]) -> bool {
+    X509Certificate::from_der(certificate).is_ok_and(|(_, parsed)| {
+        parsed.key_usage().is_ok_and(|found| found.is_none_or(|it| it.value.crl_sign()))
     })
 }
 
-/// Those of the presented certificates that may issue others.
-pub(crate) fn issuers(presented: &[CertificateDer<'_>]) -> Vec<CertificateDer<'static>> {
-    let issuers = presented.iter().filter(|certificate| check_issuer(certificate).is_ok());
-    issuers.map(|certificate| certificate.clone().into_owned()).collect()
+/// The rules for every certificate below a trusted one.
+fn check_extensions(parsed: &X509Certificate<'_>, purpose: Purpose) -> Result<(), String> {
+    let unknown = parsed.extensions().iter().find(|it| it.critical && !is_understood(it));
+    if let Some(extension) = unknown {
+        return Err(format!(
+            "has the critical extension {}, which is not supported",
+            extension.oid
+        ));
+    }
+    let usage = parsed.extended_key_usage().map_err(|_| "has a damaged extendedKeyUsage")?;
+    let Some(usage) = usage.map(|found| found.value) else { return Ok(()) };
+    let (is_allowed, refusal) = match purpose {
+        Purpose::Client => {
+            (usage.client_auth || usage.any, "lacks clientAuth in its extendedKeyUsage")
+        }
+        Purpose::Server => {
+            (usage.server_auth || usage.any, "lacks serverAuth in its extendedKeyUsage")
+        }
+        Purpose::OcspResponder => (usage.ocsp_signing, NO_RESPONDER),
+    };
+    if is_allowed { Ok(()) } else { Err(refusal.to_owned()) }
+}
+
+/// Any policy is accepted, so the extensions about policies matter only if a CA requires one.
+fn is_understood(extension: &X509Extension<'_>) -> bool {
+    use ParsedExtension as Is;
+    matches!(
+        extension.parsed_extension(),
+        Is::BasicConstraints(_)
+            | Is::KeyUsage(_)
+            | Is::ExtendedKeyUsage(_)
+            | Is::NSCertType(_)
+            | Is::SubjectAlternativeName(_)
+            | Is::NameConstraints(_)
+            | Is::CRLDistributionPoints(_)
+            | Is::CertificatePolicies(_)
+            | Is::PolicyMappings(_)
+            | Is::InhibitAnyPolicy(_)
+            | Is::PolicyConstraints(PolicyConstraints { require_explicit_policy: None, .. })
+    )
 }
 
 /// Those of the `candidates` that a certificate of the `chain` names as its issuer.
@@ -104,16 +168,16 @@ pub(crate) fn in_plain_words(error: io::Error) -> io::Error {
     }
 }
 
-fn check(
+fn check<E: Into<String>>(
     certificate: &[u8],
-    rule: impl FnOnce(&X509Certificate<'_>) -> Result<(), &'static str>,
+    rule: impl FnOnce(&X509Certificate<'_>) -> Result<(), E>,
 ) -> Result<(), Misuse> {
-    let parsed = X509Certificate::from_der(certificate).map_err(|_| "cannot be read");
-    parsed.and_then(|(_, parsed)| rule(&parsed)).map_err(|reason| Misuse {
-        subject: crate::subject(&certificate.into()).unwrap_or_default(),
-        reason,
-    })
+    let (_, parsed) = X509Certificate::from_der(certificate)
+        .map_err(|_| Misuse::new(certificate, "cannot be read"))?;
+    rule(&parsed).map_err(|reason| Misuse::new(certificate, reason))
 }
+
+const NO_RESPONDER: &str = "lacks OCSPSigning in its extendedKeyUsage";
 
 #[cfg(test)]
 mod tests;

@@ -5,12 +5,13 @@
 //! endpoint is gone.
 
 use crate::error::Error;
+use crate::store;
 use std::fs;
 use std::io;
 use std::path::PathBuf;
 use std::sync::{Arc, PoisonError, RwLock, Weak};
 use std::thread;
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 use tls_options::{Options, Password, Store};
 
 /// A value that may be replaced while others use it.
@@ -27,18 +28,25 @@ impl<T> Current<T> {
     }
 }
 
-/// Makes a value of the files, and again whenever these change, if the options ask for that.
+/// Logs what an operator must know about a value.
+type Review<T> = fn(&Options, &T);
+
+/// Makes a value of the files, and again whenever these change, if the options ask for that. Each
+/// value is reviewed when it is made, and then once a day.
 pub(crate) fn open<T: Send + Sync + 'static>(
     options: &Options,
     make: fn(&Options) -> Result<T, Error>,
+    review: Option<Review<T>>,
 ) -> Result<Arc<Current<T>>, Error> {
     // Before the files are read, so that no change goes unnoticed.
     let seen = stamps(options);
     let current = Arc::new(Current(RwLock::new(Arc::new(make(options)?))));
-    if options.reload {
+    if options.reload || review.is_some() {
+        let review = review.unwrap_or(|_, _| {});
+        review(options, &current.get());
         let (options, current) = (options.clone(), Arc::downgrade(&current));
         let thread = thread::Builder::new().name("tls-files".to_owned());
-        let spawned = thread.spawn(move || watch(&options, seen, &current, make));
+        let spawned = thread.spawn(move || watch(&options, seen, &current, make, review));
         spawned.map_err(|error| Error::Settings(format!("cannot watch the files: {error}")))?;
     }
     Ok(current)
@@ -49,10 +57,19 @@ fn watch<T>(
     mut seen: Vec<Stamp>,
     current: &Weak<Current<T>>,
     make: fn(&Options) -> Result<T, Error>,
+    review: Review<T>,
 ) {
+    let mut reviewed = Instant::now();
     loop {
         thread::sleep(INTERVAL);
         let Some(current) = current.upgrade() else { return };
+        if reviewed.elapsed() >= REVIEW_INTERVAL {
+            reviewed = Instant::now();
+            review(options, &current.get());
+        }
+        if !options.reload {
+            continue;
+        }
         let now = stamps(options);
         if now == seen {
             continue;
@@ -60,6 +77,7 @@ fn watch<T>(
         seen = now;
         match make(options) {
             Ok(value) => {
+                review(options, &value);
                 current.set(value);
                 tracing::info!("new connections use the changed files of keys and certificates");
             }
@@ -90,11 +108,12 @@ fn files(options: &Options) -> Vec<PathBuf> {
             Password::File(path) => Some(path.clone()),
             Password::None | Password::Text(_) => None,
         };
-        [Some(store.path.clone()), password]
+        store::files(&store.path).into_iter().chain(password)
     };
-    let stores = key_store.iter().chain(trust_store).flat_map(of_store).flatten();
+    let stores = key_store.iter().chain(trust_store).flat_map(of_store);
     stores.chain(revocation_lists.clone()).collect()
 }
 
 /// The time between two looks: short enough for an operator who waits, and free for the machine.
 const INTERVAL: Duration = Duration::from_secs(1);
+const REVIEW_INTERVAL: Duration = Duration::from_hours(24);

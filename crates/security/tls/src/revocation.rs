@@ -15,8 +15,9 @@ mod lists;
 mod message;
 mod ocsp;
 
-use crate::link::{Algorithms, Link};
-use crate::v1;
+use crate::link::Link;
+use crate::path;
+use crate::purpose::Purpose;
 use answers::{Answer, Answers};
 use http::Address;
 use ocsp::Question;
@@ -28,7 +29,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::time::timeout;
-use webpki::KeyUsage;
 use x509_parser::prelude::GeneralName;
 
 pub(crate) use lists::judge_by_all;
@@ -54,7 +54,6 @@ struct Sources {
     /// Those of a file; without one they are downloaded.
     lists: Option<Vec<CertificateRevocationListDer<'static>>>,
     downloads: Answers<Result<Arc<Vec<u8>>, String>>,
-    algorithms: Algorithms,
 }
 
 /// What is known of a certificate.
@@ -86,9 +85,8 @@ impl Revocation {
             .thread_name("revocation")
             .enable_all()
             .build()?;
-        let algorithms = provider.signature_verification_algorithms.all;
         let downloads = Answers::new(LISTS_MAX);
-        let sources = Sources { asks_responders, lists, downloads, algorithms };
+        let sources = Sources { asks_responders, lists, downloads };
         Ok(Revocation {
             trusted,
             provider,
@@ -105,10 +103,10 @@ impl Revocation {
     /// If one of them is revoked, or nobody can tell. The error says which, and why.
     pub(crate) async fn check(
         &self,
-        chain: &[CertificateDer<'_>],
-        usage: KeyUsage,
+        chain: (&CertificateDer<'_>, &[CertificateDer<'_>]),
+        purpose: Purpose,
     ) -> io::Result<()> {
-        let path = self.path(chain, usage);
+        let path = path::find(chain, &self.trusted.roots, purpose, UnixTime::now());
         let path = path.map_err(|why| refusal(format!("its certificate is not trusted: {why}")))?;
         let all = async {
             for link in path {
@@ -127,16 +125,6 @@ impl Revocation {
             Ok(())
         };
         timeout(PATIENCE, all).await.unwrap_or_else(|_| Err(refusal(TOO_LATE.to_owned())))
-    }
-
-    fn path(&self, chain: &[CertificateDer<'_>], usage: KeyUsage) -> Result<Vec<Link>, String> {
-        let (trusted, now) = (&self.trusted.roots, UnixTime::now());
-        let algorithms = self.sources.algorithms;
-        match chain.first().and_then(|own| v1::link(own, trusted, now, algorithms)) {
-            Some(link) => link.map(|link| vec![link]).map_err(|error| error.to_string()),
-            None => Link::path(chain, trusted, usage, now, algorithms)
-                .map_err(|error| format!("{error:?}")),
-        }
     }
 
     async fn verdict(&self, link: Link) -> Verdict {
@@ -188,19 +176,19 @@ impl Sources {
         let text = ocsp::responder(&link.certificate).ok_or("it names no responder of OCSP")?;
         let bytes = question.encode().map_err(|error| error.to_string())?;
         let answer = fetch(&text, Some(&bytes), ANSWER_SIZE_MAX, ANSWER_MAX).await?;
-        let verdict = question.judge(&answer, UnixTime::now(), self.algorithms);
+        let verdict = question.judge(&answer, UnixTime::now());
         verdict.map_err(|cause| format!("the responder {text} is of no use: {cause}"))
     }
 
     async fn ask_lists(&self, link: &Link, thread: &Handle) -> Result<Answer<Verdict>, String> {
         let now = || UnixTime::now().as_secs();
         if let Some(lists) = &self.lists {
-            return lists::judge_by_all(lists, link, now(), self.algorithms);
+            return lists::judge_by_all(lists, link, now());
         }
         let mut cause = None;
         for address in lists::addresses(&link.certificate) {
             let judged = self.download(&address, thread).await.and_then(|list| {
-                lists::judge(&list, link, now(), self.algorithms)
+                lists::judge(&list, link, now())
                     .map_err(|why| format!("the revocation list {address} is of no use: {why}"))
             });
             match judged {

@@ -11,8 +11,10 @@ use crate::error::Error;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use std::fs::File;
 use std::io::{self, Read};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use tls_options::{Format, Password, Store};
+
+pub use pem::pem_blocks;
 
 /// What a store has in it.
 #[derive(Debug, Default)]
@@ -33,14 +35,21 @@ pub(crate) struct KeyEntry {
 /// Reads a store.
 pub(crate) fn read(store: &Store) -> Result<Contents, Error> {
     let path = &store.path;
-    let format = store.format.or_else(|| by_extension(path));
+    let files = files(path);
+    let format = store.format.or_else(|| by_extension(&files[0]));
     let Some(format) = format else {
         return Err(Error::file(path, EXTENSION_UNKNOWN));
     };
     if format == Format::Bcfks {
         return Err(Error::file(path, BCFKS));
     }
-    let bytes = read_file(path).map_err(|error| Error::file(path, error))?;
+    if files.len() > 1 && format != Format::Pem {
+        return Err(Error::file(path, "there is no such file, and only PEM files can be listed"));
+    }
+    let mut bytes = Vec::new();
+    for file in &files {
+        bytes.extend(read_file(file).map_err(|error| Error::file(file, error))?);
+    }
     let password = password(&store.password)?;
     let contents = match format {
         Format::Pem => pem::read(&bytes, &password),
@@ -51,6 +60,14 @@ pub(crate) fn read(store: &Store) -> Result<Contents, Error> {
         Format::Jks | Format::Pkcs12 | Format::Bcfks => pkcs12::read(&bytes, &password),
     };
     contents.map_err(|cause| Error::file(path, cause))
+}
+
+/// The files of a store, at least one. A location that is no file may list several, with commas.
+pub(crate) fn files(location: &Path) -> Vec<PathBuf> {
+    match location.to_str().filter(|_| !location.exists()) {
+        Some(list) => list.split(',').map(|file| file.trim().into()).collect(),
+        None => vec![location.to_owned()],
+    }
 }
 
 /// Reads a JKS file without the digest at its end, which a fuzzer could not make, and returns how
@@ -77,8 +94,8 @@ pub(crate) fn read_file(path: &Path) -> io::Result<Vec<u8>> {
 fn by_extension(path: &Path) -> Option<Format> {
     match path.extension()?.to_str()? {
         "jks" => Some(Format::Jks),
-        "pem" => Some(Format::Pem),
-        "p12" => Some(Format::Pkcs12),
+        "pem" | "crt" | "cer" | "key" => Some(Format::Pem),
+        "p12" | "pfx" => Some(Format::Pkcs12),
         "bcfks" => Some(Format::Bcfks),
         _ => None,
     }

@@ -32,7 +32,7 @@ fn attribute(attribute: &AttributeTypeAndValue<'_>) -> String {
         }
         _ => {
             let tag = u8::try_from(value.tag().0).unwrap_or(0);
-            let bytes = crate::identity::element(tag, &[value.data]);
+            let bytes = crate::signer::element(tag, &[value.data]);
             let hex: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
             format!("{}=#{hex}", keyword.map_or(id.as_str(), |keyword| keyword))
         }

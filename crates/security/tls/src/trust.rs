@@ -6,72 +6,40 @@
 //! is no CA vouches only for itself.
 
 use crate::error::Error;
+use crate::link::Link;
 use crate::names::Host;
-use crate::purpose::{self, Side};
+use crate::purpose::{self, Misuse, Purpose};
 use crate::revocation::{Revocation, Verdict, judge_by_all};
-use crate::{store, v1};
-use rustls::client::WebPkiServerVerifier;
+use crate::signature::{Key, Method, Refusal, SCHEMES};
+use crate::{path, store};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::crypto::{
-    CryptoProvider, WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature,
-};
+use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, ServerName, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
-use rustls::server::{VerifierBuilderError, WebPkiClientVerifier};
 use rustls::{
-    CertificateError, DigitallySignedStruct, DistinguishedName, ProtocolVersion, RootCertStore,
-    SignatureScheme,
+    CertificateError, DigitallySignedStruct, DistinguishedName, PeerMisbehaved, ProtocolVersion,
+    RootCertStore, SignatureScheme,
 };
 use std::io;
 use std::path::Path;
 use std::sync::{Arc, Once};
 use tls_options::{Online, Options};
-use webpki::KeyUsage;
-use x509_parser::pem::Pem;
+use webpki::BorrowedCertRevocationList;
+use x509_parser::prelude::{FromDer, X509Certificate};
 
 /// The certificates of a trust store, and the revocation lists.
 #[derive(Debug)]
 pub(crate) struct Trust {
-    certificates: Vec<CertificateDer<'static>>,
+    pub(crate) certificates: Vec<CertificateDer<'static>>,
     /// The subjects of all of them. Java's clients choose their certificate by this list.
     subjects: Vec<DistinguishedName>,
     /// Those that may issue certificates.
     roots: Arc<RootCertStore>,
-    algorithms: WebPkiSupportedAlgorithms,
     /// Those that are checked in the handshake.
     lists: Vec<CertificateRevocationListDer<'static>>,
-    /// `None` if the store has no CA.
-    paths: Option<Paths>,
     /// `None` if nobody is asked online.
     revocation: Option<Revocation>,
     warned_of_issuer: Once,
-}
-
-/// The library's validators of paths from a CA.
-#[derive(Debug)]
-struct Paths {
-    clients: Arc<dyn ClientCertVerifier>,
-    servers: Arc<WebPkiServerVerifier>,
-}
-
-impl Paths {
-    fn new(
-        roots: &Arc<RootCertStore>,
-        provider: &Arc<CryptoProvider>,
-        lists: &[CertificateRevocationListDer<'static>],
-    ) -> Result<Paths, VerifierBuilderError> {
-        let clients =
-            WebPkiClientVerifier::builder_with_provider(Arc::clone(roots), Arc::clone(provider))
-                .with_crls(lists.iter().cloned())
-                .enforce_revocation_expiration()
-                .build()?;
-        let servers =
-            WebPkiServerVerifier::builder_with_provider(Arc::clone(roots), Arc::clone(provider))
-                .with_crls(lists.iter().cloned())
-                .enforce_revocation_expiration()
-                .build()?;
-        Ok(Paths { clients, servers })
-    }
 }
 
 impl Trust {
@@ -88,7 +56,8 @@ impl Trust {
         if all.is_empty() {
             return Err(Error::file(&store.path, NOTHING_TRUSTED));
         }
-        roots.add_parsable_certificates(purpose::issuers(&certificates));
+        let issuers = certificates.iter().filter(|it| purpose::check_issuer(it).is_ok());
+        roots.add_parsable_certificates(issuers.cloned());
         let roots = Arc::new(roots);
         let lists = options.revocation_lists.as_deref().map(revocation_lists).transpose()?;
         let (lists, revocation) = match options.revocation_online {
@@ -97,34 +66,22 @@ impl Trust {
                 (Vec::new(), Some(revocation(&roots, provider, online, lists)?))
             }
         };
-        let paths = match Paths::new(&roots, provider, &lists) {
-            Ok(paths) => Some(paths),
-            Err(VerifierBuilderError::NoRootAnchors) => None,
-            Err(error) => {
-                let path = options.revocation_lists.as_ref().unwrap_or(&store.path);
-                return Err(Error::file(path, error));
-            }
-        };
         Ok(Some(Arc::new(Trust {
             certificates,
             subjects: all.subjects(),
             roots,
-            algorithms: provider.signature_verification_algorithms,
             lists,
-            paths,
             revocation,
             warned_of_issuer: Once::new(),
         })))
     }
 
-    /// Checks the certificate of a peer, and with `host` its name. `validate` has the library find a
-    /// path from a CA through the given intermediates.
+    /// Checks the certificate of a peer, and with `host` its name.
     fn check(
         &self,
         (own, others): (&CertificateDer<'_>, &[CertificateDer<'_>]),
-        (side, host): (Side, Option<&Host>),
+        (purpose, host): (Purpose, Option<&Host>),
         now: UnixTime,
-        validate: impl FnOnce(&Paths, &[CertificateDer<'_>]) -> Result<(), rustls::Error>,
     ) -> Result<(), rustls::Error> {
         if self.certificates.contains(own) {
             self.warn_of_issuer(own);
@@ -135,15 +92,12 @@ impl Trust {
             let chain = others.clone().chain([own.as_ref()]);
             purpose::named_issuers(chain, others.chain(stored.map(AsRef::as_ref)))
         };
-        let validated = self.check_version_1(own, now).unwrap_or_else(|| {
-            let paths = self.paths.as_ref().ok_or(CertificateError::UnknownIssuer)?;
-            validate(paths, &purpose::issuers(others))
-        });
-        if validated == Err(CertificateError::UnknownIssuer.into()) {
-            issuers().try_for_each(purpose::check_issuer)?; // only to name the cause
+        let path = path::find((own, others), &self.roots.roots, purpose, now);
+        if matches!(path, Err(rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer))) {
+            // Only to name the cause.
+            issuers().try_for_each(|issuer| purpose::check_intermediate(issuer, purpose))?;
         }
-        validated?;
-        purpose::check_peer(own, side)?;
+        path?.iter().try_for_each(|link| self.check_lists(link, now))?;
         match host {
             None => Ok(()),
             // The library applies name constraints to alternative names only.
@@ -162,43 +116,17 @@ impl Trust {
         }
     }
 
-    /// Checks a certificate of version 1, which the library cannot read; `None` for later versions.
-    fn check_version_1(
-        &self,
-        certificate: &CertificateDer<'_>,
-        now: UnixTime,
-    ) -> Option<Result<(), rustls::Error>> {
-        let algorithms = self.algorithms.all;
-        let checked = v1::link(certificate, &self.roots.roots, now, algorithms)?.and_then(|link| {
-            if self.lists.is_empty() {
-                return Ok(());
-            }
-            let judged = judge_by_all(&self.lists, &link, now.as_secs(), algorithms);
-            match judged.map(|answer| answer.value) {
-                Ok(Verdict::Good) => Ok(()),
-                Ok(Verdict::Revoked(_)) => Err(CertificateError::Revoked),
-                Ok(Verdict::Unknown(_)) | Err(_) => Err(CertificateError::UnknownRevocationStatus),
-            }
-        });
-        Some(checked.map_err(Into::into))
-    }
-
-    /// Checks that the other side has the key of its certificate.
-    fn verify(
-        &self,
-        version: ProtocolVersion,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        let algorithms = &self.algorithms;
-        if let Some(verified) = v1::verify(version, message, certificate, signed, algorithms) {
-            return verified;
+    fn check_lists(&self, link: &Link, now: UnixTime) -> Result<(), rustls::Error> {
+        if self.lists.is_empty() {
+            return Ok(());
         }
-        if version == ProtocolVersion::TLSv1_3 {
-            return verify_tls13_signature(message, certificate, signed, algorithms);
+        match judge_by_all(&self.lists, link, now.as_secs()).map(|answer| answer.value) {
+            Ok(Verdict::Good) => Ok(()),
+            Ok(Verdict::Revoked(_)) => Err(CertificateError::Revoked.into()),
+            Ok(Verdict::Unknown(cause)) | Err(cause) => {
+                Err(Misuse::new(&link.certificate, format!("may be revoked: {cause}")).into())
+            }
         }
-        verify_tls12_signature(message, certificate, signed, algorithms)
     }
 
     /// Asks whether the other side's certificates are revoked, if it has shown any and the options
@@ -209,16 +137,50 @@ impl Trust {
     pub(crate) async fn ask(
         &self,
         shown: Option<&[CertificateDer<'static>]>,
-        usage: KeyUsage,
+        purpose: Purpose,
     ) -> io::Result<()> {
         match (&self.revocation, shown) {
             (Some(revocation), Some([own, others @ ..])) if !self.certificates.contains(own) => {
-                let chain = [vec![own.clone()], purpose::issuers(others)].concat();
-                revocation.check(&chain, usage).await
+                revocation.check((own, others), purpose).await
             }
             _ => Ok(()),
         }
     }
+}
+
+/// Checks that the peer has the key of its certificate.
+fn verify_handshake(
+    version: ProtocolVersion,
+    message: &[u8],
+    certificate: &CertificateDer<'_>,
+    signed: &DigitallySignedStruct,
+) -> Result<HandshakeSignatureValid, rustls::Error> {
+    let (_, parsed) =
+        X509Certificate::from_der(certificate).map_err(|_| CertificateError::BadEncoding)?;
+    let refused = |refusal| match refusal {
+        Refusal::Invalid => rustls::Error::from(CertificateError::BadSignature),
+        Refusal::Unsafe(_) | Refusal::Unsupported(_) => {
+            Misuse::new(certificate, format!("has {refusal}")).into()
+        }
+    };
+    let key = Key::read(parsed.public_key().raw).map_err(refused)?;
+    let scheme = SCHEMES.iter().find(|(scheme, ..)| *scheme == signed.scheme);
+    let scheme = scheme.filter(|(_, kind, method)| match (version, method) {
+        // In TLS 1.2 a scheme does not name the curve.
+        (ProtocolVersion::TLSv1_2, Method::Ecdsa(_)) => true,
+        (ProtocolVersion::TLSv1_3, Method::Pkcs1(_)) => false,
+        _ => *kind == key.kind,
+    });
+    let (.., method) = scheme.ok_or(PeerMisbehaved::SignedHandshakeWithUnadvertisedSigScheme)?;
+    key.verify(*method, message, signed.signature()).map_err(refused)?;
+    Ok(HandshakeSignatureValid::assertion())
+}
+
+/// Java presents a certificate only if the list also has the algorithm with which its CA signed it.
+/// So the list ends with SHA-1, although no handshake may be signed with it.
+fn offered_schemes() -> Vec<SignatureScheme> {
+    let of_certificates = [SignatureScheme::ECDSA_SHA1_Legacy, SignatureScheme::RSA_PKCS1_SHA1];
+    SCHEMES.iter().map(|(scheme, ..)| *scheme).chain(of_certificates).collect()
 }
 
 fn revocation(
@@ -234,20 +196,19 @@ fn revocation(
 
 fn revocation_lists(path: &Path) -> Result<Vec<CertificateRevocationListDer<'static>>, Error> {
     let bytes = store::read_file(path).map_err(|error| Error::file(path, error))?;
-    if !bytes.windows(PEM_MARK.len()).any(|window| window == PEM_MARK) {
-        return Ok(vec![CertificateRevocationListDer::from(bytes)]);
-    }
-    let mut lists = Vec::new();
-    for block in Pem::iter_from_buffer(&bytes) {
-        let block = block.map_err(|error| Error::file(path, error))?;
-        if block.label == "X509 CRL" {
-            lists.push(CertificateRevocationListDer::from(block.contents));
-        }
-    }
+    let blocks = store::pem_blocks(&bytes).map_err(|cause| Error::file(path, cause))?;
+    let is_der = blocks.is_empty();
+    let lists = blocks.into_iter().filter(|(label, _)| label == "X509 CRL").map(|(_, der)| der);
+    let lists: Vec<_> = if is_der { vec![bytes] } else { lists.collect() };
     if lists.is_empty() {
         return Err(Error::file(path, "it has no revocation list (BEGIN X509 CRL)"));
     }
-    Ok(lists)
+    for list in &lists {
+        BorrowedCertRevocationList::from_der(list).map_err(|error| {
+            Error::file(path, format!("it cannot be read as a revocation list: {error:?}"))
+        })?;
+    }
+    Ok(lists.into_iter().map(CertificateRevocationListDer::from).collect())
 }
 
 /// Checks the certificates of clients.
@@ -274,10 +235,11 @@ impl ClientCertVerifier for Clients {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, rustls::Error> {
-        let peer = (Side::Client, self.host.as_ref());
-        self.trust.check((end_entity, intermediates), peer, now, |paths, issuers| {
-            paths.clients.verify_client_cert(end_entity, issuers, now).map(drop)
-        })?;
+        self.trust.check(
+            (end_entity, intermediates),
+            (Purpose::Client, self.host.as_ref()),
+            now,
+        )?;
         Ok(ClientCertVerified::assertion())
     }
 
@@ -287,7 +249,7 @@ impl ClientCertVerifier for Clients {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        self.trust.verify(ProtocolVersion::TLSv1_2, message, certificate, signature)
+        verify_handshake(ProtocolVersion::TLSv1_2, message, certificate, signature)
     }
 
     fn verify_tls13_signature(
@@ -296,11 +258,11 @@ impl ClientCertVerifier for Clients {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        self.trust.verify(ProtocolVersion::TLSv1_3, message, certificate, signature)
+        verify_handshake(ProtocolVersion::TLSv1_3, message, certificate, signature)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.trust.algorithms.supported_schemes()
+        offered_schemes()
     }
 }
 
@@ -320,35 +282,12 @@ impl ServerCertVerifier for Servers {
         end_entity: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
         server_name: &ServerName<'_>,
-        ocsp_response: &[u8],
+        _ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
         let known_as = || self.known_as.clone().unwrap_or_else(|| host(server_name));
         let host = self.checks_name.then(known_as);
-        let peer = (Side::Server, host.as_ref());
-        self.trust.check(
-            (end_entity, intermediates),
-            peer,
-            now,
-            |Paths { servers, .. }, issuers| {
-                match servers.verify_server_cert(
-                    end_entity,
-                    issuers,
-                    server_name,
-                    ocsp_response,
-                    now,
-                ) {
-                    // Names are checked last, so the certificate is trusted. Our own rules for names
-                    // follow.
-                    Ok(_)
-                    | Err(rustls::Error::InvalidCertificate(
-                        CertificateError::NotValidForName
-                        | CertificateError::NotValidForNameContext { .. },
-                    )) => Ok(()),
-                    Err(error) => Err(error),
-                }
-            },
-        )?;
+        self.trust.check((end_entity, intermediates), (Purpose::Server, host.as_ref()), now)?;
         Ok(ServerCertVerified::assertion())
     }
 
@@ -358,7 +297,7 @@ impl ServerCertVerifier for Servers {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        self.trust.verify(ProtocolVersion::TLSv1_2, message, certificate, signature)
+        verify_handshake(ProtocolVersion::TLSv1_2, message, certificate, signature)
     }
 
     fn verify_tls13_signature(
@@ -367,11 +306,11 @@ impl ServerCertVerifier for Servers {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        self.trust.verify(ProtocolVersion::TLSv1_3, message, certificate, signature)
+        verify_handshake(ProtocolVersion::TLSv1_3, message, certificate, signature)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.trust.algorithms.supported_schemes()
+        offered_schemes()
     }
 }
 
@@ -382,7 +321,6 @@ fn host(name: &ServerName<'_>) -> Host {
     Host { address: None, name: Some(name.to_str().into_owned()) }
 }
 
-const PEM_MARK: &[u8] = b"-----BEGIN";
 const PEER_IS_ISSUER: &str = "a peer's own certificate is a CA in the trust store, so that peer can \
      issue certificates with any name; replace it by one with basicConstraints CA:FALSE";
 const NOTHING_TRUSTED: &str =

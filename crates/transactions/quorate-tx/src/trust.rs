@@ -1,10 +1,9 @@
 //! Encrypted connections to databases, and whom they trust.
 
-use rustls::pki_types::CertificateDer;
-use rustls::pki_types::pem::PemObject;
 use rustls::{ClientConfig, RootCertStore};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use tls::{Format, Options, Store};
 
 /// What the parameters of a connection say of encryption, and the rest of them.
 #[derive(Debug, PartialEq, Eq)]
@@ -45,20 +44,14 @@ pub(crate) fn split(parameters: &str) -> Split {
 
 /// Trusts the authorities of this file, or those of the operating system.
 pub(crate) fn config(root: Option<&Path>) -> Result<ClientConfig, String> {
-    let mut roots = RootCertStore::empty();
-    match root {
-        Some(path) => {
-            let fail = |error: &dyn std::fmt::Display| format!("{}: {error}", path.display());
-            for one in CertificateDer::pem_file_iter(path).map_err(|error| fail(&error))? {
-                let one = one.map_err(|error| fail(&error))?;
-                roots.add(one).map_err(|error| fail(&error))?;
-            }
-            if roots.is_empty() {
-                return Err(fail(&"it has no certificate"));
-            }
-        }
-        None => _ = roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs),
+    if let Some(path) = root {
+        // The file may hold a database's own certificate, which must not issue others.
+        let trust_store = Some(Store { format: Some(Format::Pem), ..Store::at(path) });
+        let client = tls::Client::open(Options { trust_store, ..Options::default() });
+        return Ok(ClientConfig::clone(&client.map_err(|error| error.to_string())?.config()));
     }
+    let mut roots = RootCertStore::empty();
+    roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
     let builder = ClientConfig::builder_with_provider(Arc::new(tls::cryptography()));
     let builder =
         builder.with_safe_default_protocol_versions().map_err(|error| error.to_string())?;

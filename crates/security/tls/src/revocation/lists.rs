@@ -5,7 +5,7 @@
 
 use super::answers::Answer;
 use super::{BRIEFLY, LIST_KEPT, SKEW, Verdict, uri};
-use crate::link::{Algorithms, Link, Signed};
+use crate::link::{Link, Signed};
 use der::asn1::{AnyRef, GeneralizedTime, UtcTime};
 use der::{Choice, DateTime, Decode, Encode, Reader, Sequence, SliceReader, Tag};
 use rustls::pki_types::{CertificateDer, CertificateRevocationListDer};
@@ -21,11 +21,10 @@ pub(crate) fn judge_by_all(
     lists: &[CertificateRevocationListDer<'_>],
     link: &Link,
     now: u64,
-    algorithms: Algorithms,
 ) -> Result<Answer<Verdict>, String> {
     let mut cause = "the file has no list of its authority".to_owned();
     for list in lists {
-        match judge(list, link, now, algorithms) {
+        match judge(list, link, now) {
             Ok(answer) => return Ok(answer),
             Err(why) if why == OTHER_ISSUER => {}
             Err(why) => cause = format!("its revocation list is of no use: {why}"),
@@ -38,17 +37,15 @@ pub(crate) fn judge_by_all(
 ///
 /// # Errors
 /// Why the list does not count for it.
-pub(crate) fn judge(
-    list: &[u8],
-    link: &Link,
-    now: u64,
-    algorithms: Algorithms,
-) -> Result<Answer<Verdict>, String> {
+pub(crate) fn judge(list: &[u8], link: &Link, now: u64) -> Result<Answer<Verdict>, String> {
     let parsed = BorrowedCertRevocationList::from_der(list)
         .map_err(|error| format!("it cannot be read as a revocation list: {error:?}"))?;
     let parsed = webpki::CertRevocationList::from(parsed);
     if parsed.issuer() != link.issuer.subject.as_ref() {
         return Err(OTHER_ISSUER.to_owned());
+    }
+    if !link.issuer_signs_lists {
+        return Err("the keyUsage of its CA lacks cRLSign".to_owned());
     }
     let (_, certificate) =
         X509Certificate::from_der(&link.certificate).map_err(|error| error.to_string())?;
@@ -56,7 +53,7 @@ pub(crate) fn judge(
     if !scope.is_none_or(|scope| covers(scope, &certificate).unwrap_or(false)) {
         return Err("it is a list for other certificates".to_owned());
     }
-    let end = end_of_signed(list, link, now, algorithms)?;
+    let end = end_of_signed(list, link, now)?;
     let revoked = parsed.find_serial(certificate.raw_serial());
     let value = match revoked.map_err(|error| format!("it is damaged: {error:?}"))? {
         None => Verdict::Good,
@@ -72,16 +69,11 @@ pub(crate) fn judge(
 }
 
 /// The end of a list that counts today and that the issuer has signed.
-fn end_of_signed(
-    list: &[u8],
-    link: &Link,
-    now: u64,
-    algorithms: Algorithms,
-) -> Result<u64, String> {
+fn end_of_signed(list: &[u8], link: &Link, now: u64) -> Result<u64, String> {
     let unreadable = |error: der::Error| format!("it cannot be read: {error}");
     let signed = Signed::from_der(list).map_err(unreadable)?;
     let text = signed.data.to_der().map_err(unreadable)?;
-    if !link.is_by_issuer(signed.signature(&text), algorithms) {
+    if !link.is_by_issuer(signed.signature(&text)) {
         return Err("it is not signed by the authority that signed the certificate".to_owned());
     }
     let (begin, end) = dates(signed.data).map_err(unreadable)?;

@@ -10,7 +10,7 @@ use super::message::{
     Status, request,
 };
 use super::{BRIEFLY, SKEW, Verdict, uri};
-use crate::link::{Algorithms, Link, Signed};
+use crate::link::{Link, Signed};
 use der::asn1::{AnyRef, GeneralizedTime, OctetStringRef};
 use der::{Decode, Encode, Tag};
 use rustls::pki_types::{CertificateDer, UnixTime};
@@ -55,12 +55,7 @@ impl Question {
     ///
     /// # Errors
     /// Why it does not count.
-    pub(crate) fn judge(
-        &self,
-        answer: &[u8],
-        now: UnixTime,
-        algorithms: Algorithms,
-    ) -> Result<Answer<Verdict>, String> {
+    pub(crate) fn judge(&self, answer: &[u8], now: UnixTime) -> Result<Answer<Verdict>, String> {
         let unreadable = |error: der::Error| format!("its answer cannot be read: {error}");
         let response = Response::from_der(answer).map_err(unreadable)?;
         let content = match (response.status, response.content) {
@@ -69,7 +64,7 @@ impl Question {
         };
         let signed = Signed::from_der(content.bytes.as_bytes()).map_err(unreadable)?;
         let text = signed.data.to_der().map_err(unreadable)?;
-        if !self.is_signed(&signed, &text, now, algorithms) {
+        if !self.is_signed(&signed, &text, now) {
             return Err(NOT_SIGNED.to_owned());
         }
         let data = Data::from_der(&text).map_err(unreadable)?;
@@ -88,23 +83,16 @@ impl Question {
         })
     }
 
-    fn is_signed(
-        &self,
-        signed: &Signed<'_>,
-        text: &[u8],
-        now: UnixTime,
-        algorithms: Algorithms,
-    ) -> bool {
+    fn is_signed(&self, signed: &Signed<'_>, text: &[u8], now: UnixTime) -> bool {
         let signature = signed.signature(text);
         let is_delegate = |certificate: &AnyRef<'_>| {
             certificate.to_der().is_ok_and(|certificate| {
                 let certificate = CertificateDer::from(certificate);
-                self.link.is_by_delegate(&certificate, signature, now, algorithms)
+                self.link.is_by_delegate(&certificate, signature, now)
             })
         };
         let certificates = signed.certificates.iter().flatten();
-        self.link.is_by_issuer(signature, algorithms)
-            || certificates.take(SIGNERS_MAX).any(is_delegate)
+        self.link.is_by_issuer(signature) || certificates.take(SIGNERS_MAX).any(is_delegate)
     }
 
     /// A responder may answer without the nonce, as those do that sign their answers beforehand.

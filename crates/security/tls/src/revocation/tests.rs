@@ -9,8 +9,10 @@ use super::message::{
 use super::ocsp::Question;
 use super::{SKEW, Verdict};
 use crate::endpoint::tests::{Authority, meet};
-use crate::identity::element;
 use crate::link::{Link, Signed};
+use crate::path;
+use crate::purpose::Purpose;
+use crate::signer::element;
 use crate::{Client, Server, ocsp_statuses, revocation_list};
 use der::asn1::{AnyRef, BitStringRef, GeneralizedTime, Null, ObjectIdentifier, OctetStringRef};
 use der::{Decode, Encode, Tag};
@@ -99,19 +101,12 @@ fn link(authority: &Authority, change: impl FnOnce(&mut CertificateParams)) -> L
     let certificate = params.signed_by(&key, &authority.issuer).unwrap().der().clone();
     let mut roots = RootCertStore::empty();
     roots.add(authority.issuer.der().clone()).unwrap();
-    let usage = webpki::KeyUsage::client_auth();
-    let path = Link::path(
-        &[certificate],
-        &roots.roots,
-        usage,
-        UnixTime::now(),
-        webpki::ALL_VERIFICATION_ALGS,
-    );
+    let path = path::find((&certificate, &[]), &roots.roots, Purpose::Client, UnixTime::now());
     path.unwrap().remove(0)
 }
 
 fn judge(question: &Question, answer: &[u8]) -> Result<Verdict, String> {
-    let judged = question.judge(answer, UnixTime::now(), webpki::ALL_VERIFICATION_ALGS);
+    let judged = question.judge(answer, UnixTime::now());
     judged.map(|Answer { value, .. }| value)
 }
 
@@ -223,7 +218,7 @@ proptest! {
             damaged[at.index(list.len())] ^= 1_u8 << bit;
             let _ = revocation_list(&damaged);
             let now = UnixTime::now().as_secs();
-            let judged = super::lists::judge(&damaged, link, now, webpki::ALL_VERIFICATION_ALGS);
+            let judged = super::lists::judge(&damaged, link, now);
             assert_ne!(judged.map(|answer| answer.value), Ok(Verdict::Good));
         });
     }
@@ -415,7 +410,7 @@ fn a_part_of_a_list_counts_only_for_its_certificates() {
     ] {
         let list = signed_list(&authority, &[1], false, Some(part));
         let now = UnixTime::now().as_secs();
-        let judged = super::lists::judge(&list, &link, now, webpki::ALL_VERIFICATION_ALGS);
+        let judged = super::lists::judge(&list, &link, now);
         assert_eq!(judged.is_ok(), is_right, "{judged:?}");
     }
 }

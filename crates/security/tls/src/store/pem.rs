@@ -1,52 +1,109 @@
-//! Certificates and private keys as text between `BEGIN` and `END` lines.
+//! Certificates and private keys as text between `BEGIN` and `END` markers.
 //!
-//! A key store has one private key, and its certificate followed by those that lead to an
-//! authority. In a trust store every certificate counts.
+//! People concatenate such files, and paste them into other files. So the markers need no lines of
+//! their own, any text may stand between the blocks, and their order does not matter.
 
 use super::{Contents, KeyEntry};
-use pkcs8::EncryptedPrivateKeyInfoRef;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use cbc::cipher::block_padding::Pkcs7;
+use cbc::cipher::{BlockModeDecrypt, KeyIvInit};
+use der::asn1::{AnyRef, ObjectIdentifier, OctetStringRef};
+use der::{Decode, Encode, Sequence, SliceReader};
+use pkcs8::{EncryptedPrivateKeyInfoRef, PrivateKeyInfoRef};
+use pkcs12::kdf::{Pkcs12KeyType, derive_key_utf8};
+use pkcs12::pbe_params::Pkcs12PbeParams;
 use rustls::pki_types::{
     CertificateDer, PrivateKeyDer, PrivatePkcs1KeyDer, PrivatePkcs8KeyDer, PrivateSec1KeyDer,
 };
-use x509_parser::pem::Pem;
+use sha1::Sha1;
 
-/// Reads a whole file.
+/// Reads a whole file. Each private key gets all certificates.
 pub(super) fn read(bytes: &[u8], password: &str) -> Result<Contents, String> {
-    if bytes.windows(OLD_ENCRYPTION.len()).any(|window| window == OLD_ENCRYPTION) {
-        return Err(OLD_ENCRYPTION_REFUSED.to_owned());
-    }
-    let mut contents = Contents::default();
-    let mut keys = Vec::new();
-    for block in Pem::iter_from_buffer(bytes) {
-        let block = block.map_err(|error| format!("it cannot be read as PEM: {error}"))?;
-        let der = block.contents;
-        match block.label.as_str() {
+    let (mut keys, mut trusted) = (Vec::new(), Vec::new());
+    for (label, der) in pem_blocks(bytes)? {
+        match label.as_str() {
             "PRIVATE KEY" => keys.push(PrivatePkcs8KeyDer::from(der).into()),
             "ENCRYPTED PRIVATE KEY" => keys.push(decrypt(&der, password)?),
             "RSA PRIVATE KEY" => keys.push(PrivatePkcs1KeyDer::from(der).into()),
             "EC PRIVATE KEY" => keys.push(PrivateSec1KeyDer::from(der).into()),
-            label if label.ends_with("CERTIFICATE") => {
-                contents.trusted.push(CertificateDer::from(der));
-            }
+            label if label.ends_with("CERTIFICATE") => trusted.push(certificate(der)),
             _ => {}
         }
     }
-    if let Some(key) = keys.into_iter().next() {
-        contents.keys.push(KeyEntry { key, chain: contents.trusted.clone() });
+    if keys.len() > KEYS_MAX {
+        return Err(format!("it has more than {KEYS_MAX} private keys"));
     }
-    Ok(contents)
+    let keys = keys.into_iter().map(|key| KeyEntry { key, chain: trusted.clone() }).collect();
+    Ok(Contents { keys, trusted })
+}
+
+/// The label and the decoded content of each block of a PEM file.
+///
+/// # Errors
+/// If a block is cut off or damaged.
+pub fn pem_blocks(bytes: &[u8]) -> Result<Vec<(String, Vec<u8>)>, String> {
+    let block = |text: &str| {
+        let (label, rest) = text.split_once("-----").ok_or("a BEGIN line is cut off")?;
+        if rest.trim_start().starts_with("Proc-Type: 4,ENCRYPTED") {
+            return Err(OLD_ENCRYPTION_REFUSED.to_owned());
+        }
+        let (body, _) = rest
+            .split_once(&format!("-----END {label}"))
+            .ok_or_else(|| format!("the block {label:?} has no END line"))?;
+        let der = STANDARD.decode(body.split_whitespace().collect::<String>());
+        Ok((label.to_owned(), der.map_err(|_| format!("the block {label:?} is not base64"))?))
+    };
+    String::from_utf8_lossy(bytes).split("-----BEGIN ").skip(1).map(block).collect()
+}
+
+/// In a `TRUSTED CERTIFICATE`, OpenSSL's own settings follow the certificate.
+fn certificate(der: Vec<u8>) -> CertificateDer<'static> {
+    let first = SliceReader::new(&der).and_then(|mut reader| AnyRef::decode(&mut reader)?.to_der());
+    first.unwrap_or(der).into()
 }
 
 fn decrypt(der: &[u8], password: &str) -> Result<PrivateKeyDer<'static>, String> {
-    let key = EncryptedPrivateKeyInfoRef::try_from(der)
-        .map_err(|error| format!("the private key is encrypted in an unknown way: {error}"))?;
-    let key = key.decrypt(password).map_err(
-        |_| "the private key cannot be decrypted: the password is wrong, or the cipher is not AES",
-    )?;
-    Ok(PrivatePkcs8KeyDer::from(key.as_bytes().to_vec()).into())
+    let encrypted = EncryptedKey::from_der(der).map_err(|_| "its private key is damaged")?;
+    let key = if encrypted.scheme.name == pkcs12::PKCS_12_PBE_WITH_SHAAND3_KEY_TRIPLE_DES_CBC {
+        decrypt_triple_des(&encrypted, password)
+    } else {
+        let key = EncryptedPrivateKeyInfoRef::try_from(der).ok();
+        let key = key.filter(|it| it.encryption_algorithm.pbes2().is_some()).ok_or(WEAK_CIPHER)?;
+        key.decrypt(password).ok().map(|key| key.as_bytes().to_vec())
+    };
+    // A wrong password gives valid padding once in 256 times.
+    let key = key.filter(|key| PrivateKeyInfoRef::try_from(&key[..]).is_ok());
+    let key = key.ok_or("the private key cannot be decrypted: the password is wrong")?;
+    Ok(PrivatePkcs8KeyDer::from(key).into())
 }
 
-/// A line of private keys that OpenSSL encrypted in its old way.
-const OLD_ENCRYPTION: &[u8] = b"Proc-Type: 4,ENCRYPTED";
+/// `PBE-SHA1-3DES` (RFC 7292, appendix C), which guides for Java recommend.
+fn decrypt_triple_des(encrypted: &EncryptedKey<'_>, password: &str) -> Option<Vec<u8>> {
+    let Pkcs12PbeParams { salt, iterations } = encrypted.scheme.parameters.decode_as().ok()?;
+    let derive = |kind, bytes| {
+        derive_key_utf8::<Sha1>(password, salt.as_bytes(), kind, iterations, bytes).ok()
+    };
+    let (key, iv) = (derive(Pkcs12KeyType::EncryptionKey, 24)?, derive(Pkcs12KeyType::Iv, 8)?);
+    let cipher = cbc::Decryptor::<des::TdesEde3>::new_from_slices(&key, &iv).ok()?;
+    cipher.decrypt_padded_vec::<Pkcs7>(encrypted.data.as_bytes()).ok()
+}
+
+#[derive(Sequence)]
+struct EncryptedKey<'a> {
+    scheme: Scheme<'a>,
+    data: &'a OctetStringRef,
+}
+
+#[derive(Sequence)]
+struct Scheme<'a> {
+    name: ObjectIdentifier,
+    parameters: AnyRef<'a>,
+}
+
+/// Each key is tried with each certificate.
+const KEYS_MAX: usize = 16;
+const WEAK_CIPHER: &str = "the private key is encrypted with a cipher other than AES and 3DES: \
+     convert it with openssl pkcs8 -topk8 -v2 aes256";
 const OLD_ENCRYPTION_REFUSED: &str = "the private key is encrypted in OpenSSL's old way, which neither Java nor Quorate reads: \
      convert it with openssl pkcs8 -topk8";

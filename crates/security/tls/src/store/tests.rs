@@ -76,7 +76,7 @@ fn errors_name_the_file_and_the_cause_but_no_password() {
     expect![[r#"
         ec.jks: the password is wrong, or the file is damaged
         rsa.p12: it cannot be read as PKCS#12 with this password: MAC tag mismatch
-        rsa.pem: the private key cannot be decrypted: the password is wrong, or the cipher is not AES
+        rsa.pem: the private key cannot be decrypted: the password is wrong
         missing.jks: No such file or directory (os error 2)
         README.md: the extension does not say the format: name the file .jks, .p12 or .pem, or set its type to JKS, PKCS12 or PEM
         ec.jks: BCFKS is the format of BouncyCastle's FIPS library and cannot be read here: make a PKCS#12 file of it with keytool -importkeystore -deststoretype PKCS12

@@ -160,5 +160,5 @@ fn certificates_that_cannot_be_used_stop_the_start() {
     );
     let error = Server::start(config, options()).err().unwrap();
     assert_eq!(error.exit_code(), 2);
-    assert!(error.to_string().ends_with("trust.pem: it has no private key"), "{error}");
+    assert!(error.to_string().contains("trust.pem: it has no private key"), "{error}");
 }

@@ -1,0 +1,99 @@
+//! When a server's own certificate stops working, and the warning before that.
+
+use der::DateTime;
+use rustls::pki_types::CertificateDer;
+use std::time::Duration;
+use x509_parser::prelude::{FromDer, X509Certificate};
+
+/// The validity of that certificate of a chain which ends first.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Expiry {
+    /// The certificate's subject.
+    pub subject: String,
+    /// Its first second, counted from 1970.
+    pub not_before: i64,
+    /// Its last second.
+    pub not_after: i64,
+}
+
+impl Expiry {
+    /// Looks at the first certificate of `chain`, and at its issuers there and in the trust store.
+    /// Of a CA that is there twice, the renewed certificate counts.
+    pub(crate) fn of(
+        chain: &[CertificateDer<'_>],
+        trusted: &[CertificateDer<'_>],
+    ) -> Option<Expiry> {
+        let all = chain.iter().chain(trusted);
+        let all: Vec<_> =
+            all.filter_map(|der| Some((der, X509Certificate::from_der(der).ok()?.1))).collect();
+        let end = |(_, it): &&(_, X509Certificate<'_>)| it.validity().not_after.timestamp();
+        let path = std::iter::successors(all.first(), |(_, below)| {
+            let issuers = all.iter().filter(|(_, it)| it.subject() == below.issuer());
+            issuers.max_by_key(end).filter(|_| below.subject() != below.issuer())
+        });
+        let (der, first) = path.take(all.len()).min_by_key(end)?;
+        Some(Expiry {
+            subject: crate::subject(der).unwrap_or_default(),
+            not_before: first.validity().not_before.timestamp(),
+            not_after: first.validity().not_after.timestamp(),
+        })
+    }
+
+    /// What an operator must be told at this time. Tools such as cert-manager renew a certificate
+    /// when a third of its lifetime is left, so a warning comes only in the last quarter.
+    pub(crate) fn warning(&self, now: i64) -> Option<String> {
+        let Expiry { subject, not_before, not_after } = self;
+        let notice = NOTICE_MAX_SECONDS.min((not_after - not_before) / 4);
+        let (state, at) = match now {
+            _ if now > *not_after => ("expired at", not_after),
+            _ if now < *not_before => ("is not valid before", not_before),
+            _ if now > not_after - notice => ("expires at", not_after),
+            _ => return None,
+        };
+        let at = DateTime::from_unix_duration(Duration::from_secs(u64::try_from(*at).unwrap_or(0)));
+        Some(format!("the certificate {subject} {state} {}", at.unwrap_or(DateTime::INFINITY)))
+    }
+}
+
+const NOTICE_MAX_SECONDS: i64 = 30 * 86_400;
+
+#[cfg(test)]
+mod tests {
+    use super::Expiry;
+    use rcgen::{CertificateParams, CertifiedIssuer, DnType, KeyPair, date_time_ymd};
+
+    const DAY: i64 = 86_400;
+
+    #[test]
+    fn the_warning_comes_in_the_last_quarter_and_30_days_ahead_at_most() {
+        let warning = |days, today| {
+            let subject = "CN=zk1".to_owned();
+            Expiry { subject, not_before: DAY, not_after: DAY + days * DAY }.warning(today * DAY)
+        };
+        assert_eq!([warning(90, 68), warning(365, 335), warning(1, 1)], [None, None, None]);
+        assert_eq!(
+            warning(90, 69).unwrap(),
+            "the certificate CN=zk1 expires at 1970-04-02T00:00:00Z"
+        );
+        assert!(warning(365, 337).unwrap().contains("expires at"));
+        assert!(warning(90, 92).unwrap().contains("expired at 1970-04-02"));
+        assert!(warning(90, 0).unwrap().contains("is not valid before 1970-01-02"));
+    }
+
+    #[test]
+    fn a_ca_that_ends_first_counts_unless_it_was_renewed() {
+        let params = |name, year| {
+            let mut params = CertificateParams::default();
+            params.distinguished_name.push(DnType::CommonName, name);
+            params.not_after = date_time_ymd(year, 1, 1);
+            params
+        };
+        let key = || KeyPair::generate().unwrap();
+        let ca = |name, year| CertifiedIssuer::self_signed(params(name, year), key()).unwrap();
+        let (old, renewed, other) = (ca("ca", 2030), ca("ca", 2050), ca("other", 2020));
+        let own = [params("own", 2040).signed_by(&key(), &old).unwrap().der().clone()];
+        let trusted = [other, old, renewed].map(|ca| ca.der().clone());
+        let first = |count| Expiry::of(&own, &trusted[..count]).unwrap().subject;
+        assert_eq!([1, 2, 3].map(first), ["CN=own", "CN=ca", "CN=own"]);
+    }
+}

@@ -1,0 +1,235 @@
+//! Finds the path from a trusted CA to a certificate.
+//!
+//! `webpki` builds the path and checks dates, path lengths and name constraints. It follows the
+//! rules for public web servers, and so refuses much that private CAs issue and Java accepts:
+//! version 1, a peer with the CA flag, critical policies, and many signature algorithms. It has no
+//! switches for these. So it gets an *outline* of each certificate, with only the fields that it
+//! has to check. An outline's key and signature are indexes, by which [`Originals`] verifies the
+//! real signature of the real certificate. [`crate::purpose`] checks the extensions left out.
+
+use crate::link::{Link, PublicKey, Signed};
+use crate::purpose::{self, Misuse, Purpose};
+use crate::signature::{Method, Refusal};
+use der::asn1::{AnyRef, BitStringRef, OctetStringRef};
+use der::{Decode, Encode, Sequence, Tag};
+use rustls::CertificateError;
+use rustls::pki_types::{
+    AlgorithmIdentifier, CertificateDer, InvalidSignature, SignatureVerificationAlgorithm,
+    TrustAnchor, UnixTime,
+};
+use std::sync::{Once, OnceLock};
+use webpki::{EndEntityCert, KeyUsage};
+
+/// The links from one of the `trusted` CAs down to `own`, through any of the `others`.
+///
+/// # Errors
+/// If there is no valid path.
+pub(crate) fn find(
+    (own, others): (&CertificateDer<'_>, &[CertificateDer<'_>]),
+    trusted: &[TrustAnchor<'_>],
+    purpose: Purpose,
+    now: UnixTime,
+) -> Result<Vec<Link>, rustls::Error> {
+    let may_issue = |it: &&CertificateDer<'_>| purpose::check_intermediate(it, purpose).is_ok();
+    let chain: Vec<_> = [own].into_iter().chain(others.iter().filter(may_issue)).collect();
+    let originals = Originals::new(chain, trusted).map_err(|_| CertificateError::BadEncoding)?;
+    let links = originals.validate(now).map_err(|error| match originals.refusal.get() {
+        Some(misuse) => misuse.clone().into(),
+        None => explain(error, own),
+    })?;
+    purpose::check_peer(own, purpose)?;
+    links.iter().for_each(warn_of_sha_1);
+    Ok(links)
+}
+
+/// The real certificates, as a signature algorithm for their outlines.
+#[derive(Debug)]
+struct Originals<'a> {
+    /// The peer's own certificate comes first.
+    chain: Vec<&'a CertificateDer<'a>>,
+    outlines: Vec<CertificateDer<'static>>,
+    /// One for each certificate of the chain, and then the trusted CAs that any of these names.
+    issuers: Vec<TrustAnchor<'a>>,
+    /// The first signature that was refused for its kind.
+    refusal: OnceLock<Misuse>,
+}
+
+impl<'a> Originals<'a> {
+    fn new(
+        chain: Vec<&'a CertificateDer<'a>>,
+        trusted: &[TrustAnchor<'a>],
+    ) -> der::Result<Originals<'a>> {
+        let (mut outlines, mut issuers, mut named) = (Vec::new(), Vec::new(), Vec::new());
+        for (index, certificate) in chain.iter().enumerate() {
+            let fields: Fields<'a> = Signed::from_der(certificate)?.data.decode_as()?;
+            named.push(fields.issuer.value());
+            issuers.push(TrustAnchor {
+                subject: fields.subject.value().into(),
+                subject_public_key_info: fields.key.value().into(),
+                name_constraints: None,
+            });
+            outlines.push(outline(fields, index)?.into());
+        }
+        issuers.extend(trusted.iter().filter(|ca| named.contains(&&*ca.subject)).cloned());
+        Ok(Originals { chain, outlines, issuers, refusal: OnceLock::new() })
+    }
+
+    fn validate(&self, now: UnixTime) -> Result<Vec<Link>, webpki::Error> {
+        let mut anchors = Vec::new();
+        for (index, ca) in self.issuers.iter().enumerate().skip(self.chain.len()) {
+            let key = key_of(index).map_err(|_| webpki::Error::BadDer)?;
+            anchors.push(TrustAnchor { subject_public_key_info: key.into(), ..ca.clone() });
+        }
+        let own = EndEntityCert::try_from(&self.outlines[0])?;
+        // Outlines name no purposes, so any will do.
+        let (others, any) = (&self.outlines[1..], KeyUsage::client_auth());
+        let path = own.verify_for_usage(&[self], &anchors, others, now, any, None, None)?;
+        let index_of = |it: &webpki::Cert<'_>| self.outlines.iter().position(|o| *o == it.der());
+        let anchor = anchors.iter().position(|anchor| anchor == path.anchor());
+        let issuers = path.intermediate_certificates().map(index_of);
+        let (mut links, mut below) = (Vec::new(), 0);
+        for issuer in issuers.chain([anchor.map(|index| self.chain.len() + index)]) {
+            let issuer = issuer.expect("a path consists of the certificates that were given");
+            links.insert(0, self.link(below, issuer).expect("its signature was verified"));
+            below = issuer;
+        }
+        Ok(links)
+    }
+
+    fn link(&self, certificate: usize, issuer: usize) -> Option<Link> {
+        Some(Link {
+            certificate: (*self.chain.get(certificate)?).clone().into_owned(),
+            issuer: self.issuers.get(issuer)?.to_owned(),
+            issuer_signs_lists: self.chain.get(issuer).is_none_or(|it| purpose::signs_lists(it)),
+        })
+    }
+}
+
+impl SignatureVerificationAlgorithm for Originals<'_> {
+    fn verify_signature(
+        &self,
+        key: &[u8],
+        _outline: &[u8],
+        signature: &[u8],
+    ) -> Result<(), InvalidSignature> {
+        let index = |bytes: &[u8]| bytes.try_into().map(usize::from_be_bytes);
+        let (Ok(issuer), Ok(certificate)) = (index(key), index(signature)) else {
+            return Err(InvalidSignature);
+        };
+        let link = self.link(certificate, issuer).ok_or(InvalidSignature)?;
+        link.verify().map_err(|refusal| {
+            if refusal != Refusal::Invalid {
+                let reason = format!("is signed with {refusal}");
+                self.refusal.get_or_init(|| Misuse::new(&link.certificate, reason));
+            }
+            InvalidSignature
+        })
+    }
+
+    fn public_key_alg_id(&self) -> AlgorithmIdentifier {
+        AlgorithmIdentifier::from_slice(BY_INDEX)
+    }
+
+    fn signature_alg_id(&self) -> AlgorithmIdentifier {
+        AlgorithmIdentifier::from_slice(BY_INDEX)
+    }
+}
+
+/// What `webpki` gets to see of the certificate at this index of the chain.
+fn outline(fields: Fields<'_>, index: usize) -> der::Result<Vec<u8>> {
+    let is_kept = |extension: &Extension<'_>| {
+        let name = extension.name.value();
+        matches!(name, ALTERNATIVE_NAMES | NAME_CONSTRAINTS)
+            || name == BASIC_CONSTRAINTS && index > 0
+    };
+    let extensions: Vec<_> = fields.extensions.into_iter().flatten().filter(is_kept).collect();
+    let (algorithm, key) = (AnyRef::new(Tag::Sequence, BY_INDEX)?, key_of(index)?);
+    let data = Fields {
+        version: Some(VERSION_3),
+        algorithm,
+        key: AnyRef::new(Tag::Sequence, &key)?,
+        issuer_id: None,
+        subject_id: None,
+        extensions: Some(extensions).filter(|kept| !kept.is_empty()),
+        ..fields
+    };
+    let (data, index) = (data.to_der()?, index.to_be_bytes());
+    let (data, signature) = (AnyRef::from_der(&data)?, BitStringRef::from_bytes(&index)?);
+    Signed { data, algorithm, signature, certificates: None }.to_der()
+}
+
+/// The content of a `SubjectPublicKeyInfo` that holds an index.
+fn key_of(index: usize) -> der::Result<Vec<u8>> {
+    let (algorithm, index) = (AnyRef::new(Tag::Sequence, BY_INDEX)?, index.to_be_bytes());
+    let key = PublicKey { algorithm, bits: BitStringRef::from_bytes(&index)? }.to_der()?;
+    Ok(AnyRef::from_der(&key)?.value().to_vec())
+}
+
+/// Where TLS has an alert for the cause, the error is the one that makes `rustls` send it.
+#[expect(clippy::wildcard_enum_match_arm, reason = "the library's other errors are rare")]
+fn explain(error: webpki::Error, own: &[u8]) -> rustls::Error {
+    let misuse = |reason: &str| Misuse::new(own, reason).into();
+    match error {
+        webpki::Error::UnknownIssuer => CertificateError::UnknownIssuer.into(),
+        webpki::Error::InvalidSignatureForPublicKey => CertificateError::BadSignature.into(),
+        webpki::Error::CertExpired { time, not_after } => {
+            CertificateError::ExpiredContext { time, not_after }.into()
+        }
+        webpki::Error::CertNotValidYet { time, not_before } => {
+            CertificateError::NotValidYetContext { time, not_before }.into()
+        }
+        webpki::Error::InvalidCertValidity => misuse("or its issuer ends before it begins"),
+        webpki::Error::NameConstraintViolation => {
+            misuse("has a name that the nameConstraints of its CA do not allow")
+        }
+        webpki::Error::PathLenConstraintViolated => {
+            misuse("has more CAs above it than the pathlen of one of them allows")
+        }
+        webpki::Error::MaximumPathDepthExceeded => misuse("has more than 6 intermediate CAs"),
+        other => misuse(&format!("has no valid path to a trusted CA: {other:?}")),
+    }
+}
+
+fn warn_of_sha_1(link: &Link) {
+    static WARNED: Once = Once::new();
+    let method = Signed::from_der(&link.certificate).map(|it| Method::read(it.algorithm.value()));
+    if matches!(method, Ok(Ok(method)) if method.uses_sha_1()) {
+        WARNED.call_once(|| tracing::warn!("{link} is signed with SHA-1; {SHA_1_ADVICE}"));
+    }
+}
+
+/// The signed part of a certificate (RFC 5280, 4.1).
+#[derive(Sequence)]
+struct Fields<'a> {
+    #[asn1(context_specific = "0", optional = "true")]
+    version: Option<u8>,
+    serial: AnyRef<'a>,
+    algorithm: AnyRef<'a>,
+    issuer: AnyRef<'a>,
+    validity: AnyRef<'a>,
+    subject: AnyRef<'a>,
+    key: AnyRef<'a>,
+    #[asn1(context_specific = "1", tag_mode = "IMPLICIT", optional = "true")]
+    issuer_id: Option<BitStringRef<'a>>,
+    #[asn1(context_specific = "2", tag_mode = "IMPLICIT", optional = "true")]
+    subject_id: Option<BitStringRef<'a>>,
+    #[asn1(context_specific = "3", optional = "true")]
+    extensions: Option<Vec<Extension<'a>>>,
+}
+
+#[derive(Sequence)]
+struct Extension<'a> {
+    /// Not an `ObjectIdentifier`, which cannot hold the long ones that some CAs use.
+    name: AnyRef<'a>,
+    is_critical: Option<bool>,
+    value: &'a OctetStringRef,
+}
+
+const VERSION_3: u8 = 2;
+/// The identifiers 2.5.29.17, 2.5.29.19 and 2.5.29.30.
+const ALTERNATIVE_NAMES: &[u8] = &[0x55, 0x1D, 17];
+const BASIC_CONSTRAINTS: &[u8] = &[0x55, 0x1D, 19];
+const NAME_CONSTRAINTS: &[u8] = &[0x55, 0x1D, 30];
+/// The algorithm of outlines: 2.999, which is reserved for examples. It never leaves this module.
+const BY_INDEX: &[u8] = &[0x06, 2, 0x88, 0x37];
+const SHA_1_ADVICE: &str = "such signatures can be forged, so have the CA sign with SHA-256";

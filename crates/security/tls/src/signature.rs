@@ -1,0 +1,293 @@
+//! Verifies signatures: those of certificates, revocation lists, OCSP responses and handshakes.
+//!
+//! `ring` verifies the common kinds. The slower RustCrypto crates verify what `openssl` and
+//! `keytool` also produce: P-521, any hash with any curve, and RSA-PSS with any length of salt.
+
+use crate::link::PublicKey;
+use der::asn1::{AnyRef, ObjectIdentifier, UintRef};
+use der::{Decode, Reader, Sequence, SliceReader};
+use p256::ecdsa::signature::hazmat::PrehashVerifier;
+use ring::digest;
+use ring::signature::{self as by_ring, UnparsedPublicKey, VerificationAlgorithm};
+use rustls::SignatureScheme;
+use sha2::{Sha256, Sha384, Sha512};
+
+/// Why a signature does not count.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum Refusal {
+    #[error("a signature that is not valid")]
+    Invalid,
+    #[error("{0}, which is unsafe")]
+    Unsafe(String),
+    #[error("{0}, which is not supported")]
+    Unsupported(String),
+}
+
+impl From<der::Error> for Refusal {
+    fn from(_: der::Error) -> Refusal {
+        Refusal::Invalid
+    }
+}
+
+/// A public key of a supported kind.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Key<'a> {
+    pub(crate) kind: KeyKind,
+    bits: &'a [u8],
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum KeyKind {
+    Rsa,
+    /// An RSA key that may sign with PSS padding only.
+    RsaPss,
+    P256,
+    P384,
+    P521,
+    Ed25519,
+}
+
+/// A signature algorithm.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Method {
+    Pkcs1(Hash),
+    Pss { hash: Hash, salt_bytes: usize },
+    Ecdsa(Hash),
+    Ed25519,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Hash {
+    Sha1,
+    Sha256,
+    Sha384,
+    Sha512,
+}
+
+impl<'a> Key<'a> {
+    /// Reads a `SubjectPublicKeyInfo`.
+    pub(crate) fn read(der: &'a [u8]) -> Result<Key<'a>, Refusal> {
+        let PublicKey { algorithm, bits } = PublicKey::from_der(der)?;
+        let (name, parameters) = identifier(algorithm.value())?;
+        let bits = bits.raw_bytes();
+        let kind = match name.as_str() {
+            "1.2.840.113549.1.1.1" => KeyKind::Rsa,
+            RSA_PSS => KeyKind::RsaPss,
+            "1.2.840.10045.2.1" => curve(parameters)?,
+            ED25519 => KeyKind::Ed25519,
+            other => return Err(Refusal::Unsupported(format!("a key of type {}", named(other)))),
+        };
+        if matches!(kind, KeyKind::Rsa | KeyKind::RsaPss) {
+            check_size(&RsaKey::from_der(bits)?)?;
+        }
+        Ok(Key { kind, bits })
+    }
+
+    pub(crate) fn verify(
+        &self,
+        method: Method,
+        text: &[u8],
+        signature: &[u8],
+    ) -> Result<(), Refusal> {
+        let is_valid = match (in_ring(self.kind, method), self.kind, method) {
+            (Some(algorithm), ..) => {
+                UnparsedPublicKey::new(algorithm, self.bits).verify(text, signature).is_ok()
+            }
+            (None, KeyKind::Rsa | KeyKind::RsaPss, Method::Pss { hash, salt_bytes }) => {
+                self.verify_pss(hash, salt_bytes, hash.of(text).as_ref(), signature).is_some()
+            }
+            (None, _, Method::Ecdsa(hash)) => {
+                self.verify_ecdsa(hash.of(text).as_ref(), signature).is_some()
+            }
+            (None, ..) => false,
+        };
+        if is_valid { Ok(()) } else { Err(Refusal::Invalid) }
+    }
+
+    fn verify_pss(&self, hash: Hash, salt: usize, digest: &[u8], signature: &[u8]) -> Option<()> {
+        let RsaKey { modulus, exponent } = RsaKey::from_der(self.bits).ok()?;
+        let number = |it: UintRef<'_>| rsa::BoxedUint::from_be_slice_vartime(it.as_bytes());
+        let key = rsa::PublicKey::new(number(modulus), number(exponent)).ok()?;
+        match hash {
+            Hash::Sha1 => return None,
+            Hash::Sha256 => key.verify(rsa::Pss::<Sha256>::new_with_salt(salt), digest, signature),
+            Hash::Sha384 => key.verify(rsa::Pss::<Sha384>::new_with_salt(salt), digest, signature),
+            Hash::Sha512 => key.verify(rsa::Pss::<Sha512>::new_with_salt(salt), digest, signature),
+        }
+        .ok()
+    }
+
+    fn verify_ecdsa(&self, digest: &[u8], signature: &[u8]) -> Option<()> {
+        macro_rules! on {
+            ($curve:ident, $bytes:literal) => {{
+                let key = $curve::ecdsa::VerifyingKey::from_sec1_bytes(self.bits).ok()?;
+                let signature = $curve::ecdsa::Signature::from_der(signature).ok()?;
+                // The library refuses a digest that is much shorter than the curve's order.
+                let zeros = vec![0; usize::saturating_sub($bytes, digest.len())];
+                key.verify_prehash(&[&zeros, digest].concat(), &signature).ok()
+            }};
+        }
+        match self.kind {
+            KeyKind::P256 => on!(p256, 32),
+            KeyKind::P384 => on!(p384, 48),
+            KeyKind::P521 => on!(p521, 64),
+            KeyKind::Rsa | KeyKind::RsaPss | KeyKind::Ed25519 => None,
+        }
+    }
+}
+
+impl Method {
+    /// Reads the content of an `AlgorithmIdentifier`.
+    pub(crate) fn read(der: &[u8]) -> Result<Method, Refusal> {
+        let (name, parameters) = identifier(der)?;
+        Ok(match name.as_str() {
+            "1.2.840.113549.1.1.5" => Method::Pkcs1(Hash::Sha1),
+            "1.2.840.113549.1.1.11" => Method::Pkcs1(Hash::Sha256),
+            "1.2.840.113549.1.1.12" => Method::Pkcs1(Hash::Sha384),
+            "1.2.840.113549.1.1.13" => Method::Pkcs1(Hash::Sha512),
+            RSA_PSS => pss(parameters.ok_or(Refusal::Invalid)?.decode_as()?)?,
+            "1.2.840.10045.4.1" => Method::Ecdsa(Hash::Sha1),
+            "1.2.840.10045.4.3.2" => Method::Ecdsa(Hash::Sha256),
+            "1.2.840.10045.4.3.3" => Method::Ecdsa(Hash::Sha384),
+            "1.2.840.10045.4.3.4" => Method::Ecdsa(Hash::Sha512),
+            ED25519 => Method::Ed25519,
+            "1.2.840.113549.1.1.2" => return Err(Refusal::Unsafe("MD2".to_owned())),
+            "1.2.840.113549.1.1.4" => return Err(Refusal::Unsafe("MD5".to_owned())),
+            other => return Err(Refusal::Unsupported(format!("the algorithm {}", named(other)))),
+        })
+    }
+
+    pub(crate) fn uses_sha_1(self) -> bool {
+        matches!(self, Method::Pkcs1(Hash::Sha1) | Method::Ecdsa(Hash::Sha1))
+    }
+}
+
+impl Hash {
+    fn of(self, text: &[u8]) -> digest::Digest {
+        let algorithm = match self {
+            Hash::Sha1 => &digest::SHA1_FOR_LEGACY_USE_ONLY,
+            Hash::Sha256 => &digest::SHA256,
+            Hash::Sha384 => &digest::SHA384,
+            Hash::Sha512 => &digest::SHA512,
+        };
+        digest::digest(algorithm, text)
+    }
+}
+
+fn in_ring(key: KeyKind, method: Method) -> Option<&'static dyn VerificationAlgorithm> {
+    use Hash::{Sha1, Sha256, Sha384, Sha512};
+    use KeyKind::{Ed25519, P256, P384, Rsa, RsaPss};
+    Some(match (key, method) {
+        (Rsa, Method::Pkcs1(Sha1)) => &by_ring::RSA_PKCS1_2048_8192_SHA1_FOR_LEGACY_USE_ONLY,
+        (Rsa, Method::Pkcs1(Sha256)) => &by_ring::RSA_PKCS1_2048_8192_SHA256,
+        (Rsa, Method::Pkcs1(Sha384)) => &by_ring::RSA_PKCS1_2048_8192_SHA384,
+        (Rsa, Method::Pkcs1(Sha512)) => &by_ring::RSA_PKCS1_2048_8192_SHA512,
+        (Rsa | RsaPss, PSS_SHA256) => &by_ring::RSA_PSS_2048_8192_SHA256,
+        (Rsa | RsaPss, PSS_SHA384) => &by_ring::RSA_PSS_2048_8192_SHA384,
+        (Rsa | RsaPss, PSS_SHA512) => &by_ring::RSA_PSS_2048_8192_SHA512,
+        (P256, Method::Ecdsa(Sha256)) => &by_ring::ECDSA_P256_SHA256_ASN1,
+        (P256, Method::Ecdsa(Sha384)) => &by_ring::ECDSA_P256_SHA384_ASN1,
+        (P384, Method::Ecdsa(Sha256)) => &by_ring::ECDSA_P384_SHA256_ASN1,
+        (P384, Method::Ecdsa(Sha384)) => &by_ring::ECDSA_P384_SHA384_ASN1,
+        (Ed25519, Method::Ed25519) => &by_ring::ED25519,
+        _ => return None,
+    })
+}
+
+/// The dotted name and the parameters in the content of an `AlgorithmIdentifier`.
+fn identifier(der: &[u8]) -> der::Result<(String, Option<AnyRef<'_>>)> {
+    let mut reader = SliceReader::new(der)?;
+    let name: ObjectIdentifier = reader.decode()?;
+    let parameters = if reader.is_finished() { None } else { Some(AnyRef::decode(&mut reader)?) };
+    Ok((name.to_string(), parameters))
+}
+
+fn curve(parameters: Option<AnyRef<'_>>) -> Result<KeyKind, Refusal> {
+    let name = parameters.and_then(|it| it.decode_as::<ObjectIdentifier>().ok());
+    match name.map(|name| name.to_string()).as_deref() {
+        Some("1.2.840.10045.3.1.7") => Ok(KeyKind::P256),
+        Some("1.3.132.0.34") => Ok(KeyKind::P384),
+        Some("1.3.132.0.35") => Ok(KeyKind::P521),
+        Some(other) => Err(Refusal::Unsupported(format!("a key on the curve {}", named(other)))),
+        None => Err(Refusal::Unsupported("a key on a curve without a name".to_owned())),
+    }
+}
+
+fn check_size(key: &RsaKey<'_>) -> Result<(), Refusal> {
+    let modulus = key.modulus.as_bytes();
+    let bits = modulus.len() * 8 - modulus.first().map_or(0, |byte| byte.leading_zeros() as usize);
+    match bits {
+        // Some generators make a key of "2048 bits" one bit shorter.
+        ..2047 => Err(Refusal::Unsafe(format!("an RSA key of {bits} bits"))),
+        2047..=8192 => Ok(()),
+        8193.. => Err(Refusal::Unsupported(format!("an RSA key of {bits} bits"))),
+    }
+}
+
+/// The mask is taken to use the same hash. With another one the signature is not valid.
+fn pss(parameters: PssParameters<'_>) -> Result<Method, Refusal> {
+    let name = parameters.hash.map(|hash| identifier(hash.value())).transpose()?;
+    let hash = match name.as_ref().map(|(name, _)| name.as_str()) {
+        Some("2.16.840.1.101.3.4.2.1") => Hash::Sha256,
+        Some("2.16.840.1.101.3.4.2.2") => Hash::Sha384,
+        Some("2.16.840.1.101.3.4.2.3") => Hash::Sha512,
+        _ => return Err(Refusal::Unsupported("RSA-PSS with a hash other than SHA-2".to_owned())),
+    };
+    Ok(Method::Pss { hash, salt_bytes: parameters.salt_bytes.unwrap_or(20).into() })
+}
+
+/// The common name of an algorithm or curve that is not supported.
+fn named(identifier: &str) -> &str {
+    match identifier {
+        "1.2.840.10040.4.1" | "1.2.840.10040.4.3" | "2.16.840.1.101.3.4.3.2" => "DSA",
+        "1.3.101.113" => "Ed448",
+        "1.2.840.113549.1.1.14" | "1.2.840.10045.4.3.1" => "SHA-224",
+        "1.3.132.0.10" => "secp256k1",
+        "1.3.132.0.33" => "P-224",
+        sha_3 if sha_3.starts_with("2.16.840.1.101.3.4.3.1") && sha_3.len() == 23 => "SHA-3",
+        brainpool if brainpool.starts_with("1.3.36.3.3.2.8.") => "Brainpool",
+        other => other,
+    }
+}
+
+#[derive(Sequence)]
+struct RsaKey<'a> {
+    modulus: UintRef<'a>,
+    exponent: UintRef<'a>,
+}
+
+/// RFC 4055, 3.1.
+#[derive(Sequence)]
+struct PssParameters<'a> {
+    #[asn1(context_specific = "0", optional = "true")]
+    hash: Option<AnyRef<'a>>,
+    #[asn1(context_specific = "1", optional = "true")]
+    mask: Option<AnyRef<'a>>,
+    #[asn1(context_specific = "2", optional = "true")]
+    salt_bytes: Option<u16>,
+    #[asn1(context_specific = "3", optional = "true")]
+    trailer: Option<u8>,
+}
+
+/// The signature schemes of handshakes, the preferred ones first (RFC 8446, 4.2.3).
+pub(crate) const SCHEMES: [(SignatureScheme, KeyKind, Method); 13] = [
+    (SignatureScheme::ECDSA_NISTP256_SHA256, KeyKind::P256, Method::Ecdsa(Hash::Sha256)),
+    (SignatureScheme::ECDSA_NISTP384_SHA384, KeyKind::P384, Method::Ecdsa(Hash::Sha384)),
+    (SignatureScheme::ECDSA_NISTP521_SHA512, KeyKind::P521, Method::Ecdsa(Hash::Sha512)),
+    (SignatureScheme::ED25519, KeyKind::Ed25519, Method::Ed25519),
+    (SignatureScheme::RSA_PSS_SHA512, KeyKind::Rsa, PSS_SHA512),
+    (SignatureScheme::RSA_PSS_SHA384, KeyKind::Rsa, PSS_SHA384),
+    (SignatureScheme::RSA_PSS_SHA256, KeyKind::Rsa, PSS_SHA256),
+    (SignatureScheme::Unknown(0x0809), KeyKind::RsaPss, PSS_SHA256),
+    (SignatureScheme::Unknown(0x080A), KeyKind::RsaPss, PSS_SHA384),
+    (SignatureScheme::Unknown(0x080B), KeyKind::RsaPss, PSS_SHA512),
+    (SignatureScheme::RSA_PKCS1_SHA512, KeyKind::Rsa, Method::Pkcs1(Hash::Sha512)),
+    (SignatureScheme::RSA_PKCS1_SHA384, KeyKind::Rsa, Method::Pkcs1(Hash::Sha384)),
+    (SignatureScheme::RSA_PKCS1_SHA256, KeyKind::Rsa, Method::Pkcs1(Hash::Sha256)),
+];
+
+const PSS_SHA256: Method = Method::Pss { hash: Hash::Sha256, salt_bytes: 32 };
+const PSS_SHA384: Method = Method::Pss { hash: Hash::Sha384, salt_bytes: 48 };
+const PSS_SHA512: Method = Method::Pss { hash: Hash::Sha512, salt_bytes: 64 };
+const RSA_PSS: &str = "1.2.840.113549.1.1.10";
+const ED25519: &str = "1.3.101.112";
