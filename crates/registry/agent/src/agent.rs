@@ -22,7 +22,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
-use web::{Port, Speaks, Web};
+use web::{Port, Web};
 
 /// An agent that runs until it leaves.
 #[derive(Debug)]
@@ -51,6 +51,7 @@ impl Agent {
             ..names::Settings::new(&options.datacenter)
         };
         let names = NameServer::new(settings, rng())?;
+        let (speaks, access) = options.protection.open()?;
         let cores = std::thread::available_parallelism().map_or(1, NonZero::get);
         let web = Web::with_threads(cores.min(HTTP_THREADS_MAX)).map_err(StartError::Threads)?;
         let wide = match &options.wide {
@@ -106,7 +107,8 @@ impl Agent {
                 port: address.port(),
                 idle_max: IDLE_MAX,
                 connections_max: connections_max(),
-                speaks: Speaks::Plain,
+                speaks,
+                access,
             };
             agent.http = Some(agent.web.open_with(port, face.routes(), Arc::new(face.clone()))?);
         }

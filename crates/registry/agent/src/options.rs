@@ -33,6 +33,8 @@ pub struct Options {
     pub tags: BTreeMap<String, String>,
     /// For the HTTP API; `None` for none.
     pub http: Option<SocketAddr>,
+    /// Whether the HTTP API uses TLS, and who may call it.
+    pub protection: web::PortFlags,
     /// For queries of names; `None` for none.
     pub dns: Option<SocketAddr>,
     /// Below which all names are.
@@ -64,6 +66,7 @@ impl Options {
             keys: Keyring::default(),
             tags: BTreeMap::new(),
             http: None,
+            protection: web::PortFlags::default(),
             dns: None,
             domain: "consul".to_owned(),
             services: Vec::new(),

@@ -13,6 +13,9 @@ use swim::Swim;
 /// Why an agent does not start.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
+    /// A file with certificates or tokens cannot be used.
+    #[error(transparent)]
+    Protection(#[from] web::ProtectionError),
     /// The port for other agents is not free, or the address is not this host's.
     #[error("cannot hear other agents on {0}: {1}")]
     Bind(SocketAddr, io::Error),

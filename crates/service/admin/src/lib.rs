@@ -19,5 +19,5 @@ mod site;
 mod subject;
 mod transfer;
 
-pub use site::{Site, SiteError};
+pub use site::{Site, SiteError, check};
 pub use subject::About;

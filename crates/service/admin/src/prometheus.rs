@@ -38,6 +38,11 @@ fn page(subject: &Subject, window: &Mutex<Window>, process: bool) -> Response {
         }
         None => String::new(),
     };
+    if let Some(time) = subject.certificate_expiry() {
+        text.push_str(&format!(
+            "# HELP {EXPIRY} {EXPIRY_HELP}\n# TYPE {EXPIRY} gauge\n{EXPIRY} {time}\n"
+        ));
+    }
     if process {
         text.push_str(&process::figures());
     }
@@ -73,3 +78,5 @@ impl Window {
 }
 
 const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
+const EXPIRY: &str = "http_cert_expiry_timestamp_seconds";
+const EXPIRY_HELP: &str = "When a certificate of the HTTP ports, or its CA, expires, since 1970.";

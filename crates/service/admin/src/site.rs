@@ -3,12 +3,12 @@
 use crate::routes;
 use crate::subject::{About, Subject};
 use axum::Router;
-use config::{Admin, Certificates, Config, Encryption, MetricsPort};
+use config::{Admin, Certificates, Config, Encryption, HttpAccess, MetricsPort};
 use server::Handle;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use web::{OpenError, Port, Speaks, Web};
+use web::{Access, OpenError, Port, Speaks, TokenError, Tokens, Web};
 
 /// The HTTP ports of a server. Dropping it closes them.
 #[allow(missing_debug_implementations)]
@@ -34,6 +34,26 @@ pub enum SiteError {
     /// The certificates of the metrics' port cannot be used.
     #[error("cannot boot the metrics provider: metricsProvider.ssl: {0}")]
     Certificates(#[from] tls::Error),
+    /// Those of the admin server cannot be used.
+    #[error("the admin server cannot use ssl.quorum: {0}")]
+    AdminCertificates(tls::Error),
+    /// The file with the tokens cannot be used.
+    #[error("quorate.http.tokenFile: {0}")]
+    Tokens(#[from] TokenError),
+}
+
+/// Reads the files of the HTTP ports, and opens no port. Returns every error.
+#[must_use]
+pub fn check(config: &Config) -> Vec<SiteError> {
+    let Config { web, tls, .. } = config;
+    let admin = web.admin.as_ref().and_then(|admin| speaks(admin, &tls.servers).err());
+    let metrics = web.metrics.as_ref().and_then(|metrics| metrics_ports(metrics).err());
+    let errors = [
+        access(&web.access).err().map(SiteError::Tokens),
+        admin.map(SiteError::AdminCertificates),
+        metrics.map(SiteError::Certificates),
+    ];
+    errors.into_iter().flatten().collect()
 }
 
 impl Site {
@@ -49,11 +69,13 @@ impl Site {
         if config.admin.is_none() && config.metrics.is_none() {
             return Ok(site);
         }
-        let web = Web::start()?;
-        site.admin =
-            config.admin.as_ref().and_then(|admin| site.open_admin(&web, admin, &tls.servers));
+        let (web, access) = (Web::start()?, access(&config.access)?);
+        site.admin = config
+            .admin
+            .as_ref()
+            .and_then(|admin| site.open_admin(&web, admin, &tls.servers, &access));
         if let Some(metrics) = &config.metrics {
-            site.metrics = site.open_metrics(&web, metrics)?;
+            site.metrics = site.open_metrics(&web, metrics, &access)?;
         }
         site.web = Some(web);
         Ok(site)
@@ -76,6 +98,7 @@ impl Site {
         web: &Web,
         config: &Admin,
         certificates: &Certificates,
+        access: &Access,
     ) -> Option<SocketAddr> {
         let speaks = match speaks(config, certificates) {
             Ok(speaks) => speaks,
@@ -84,6 +107,7 @@ impl Site {
                 return None;
             }
         };
+        self.subject.presents(&speaks);
         let port = Port {
             name: "admin server",
             address: config.address.clone(),
@@ -91,11 +115,11 @@ impl Site {
             idle_max: config.idle_max,
             connections_max: Port::CONNECTIONS_MAX,
             speaks,
+            access: Access { public_paths: &["/livez", "/readyz", "/startupz"], ..access.clone() },
         };
         match web.open(port, routes::admin(Arc::clone(&self.subject), config.clone())) {
             Ok(address) => {
-                let (command_url, reach) = (&config.command_url, reach(address));
-                tracing::info!(%address, command_url, "admin server started; it answers {reach}");
+                tracing::info!(%address, command_url = config.command_url, "admin server started");
                 Some(address)
             }
             Err(error) => {
@@ -108,19 +132,16 @@ impl Site {
         }
     }
 
-    fn open_metrics(&self, web: &Web, config: &MetricsPort) -> Result<Vec<SocketAddr>, SiteError> {
-        let secure = || tls::Server::open(config.certificates.options.clone()).map(Arc::new);
-        let ports = match (config.http, config.https) {
-            (Some(http), Some(https)) if http == https => vec![(http, Speaks::Both(secure()?))],
-            (http, https) => {
-                let https = https.map(|port| secure().map(|server| (port, Speaks::Tls(server))));
-                let http = http.map(|port| (port, Speaks::Plain));
-                http.into_iter().chain(https.transpose()?).collect()
-            }
-        };
+    fn open_metrics(
+        &self,
+        web: &Web,
+        config: &MetricsPort,
+        access: &Access,
+    ) -> Result<Vec<SocketAddr>, SiteError> {
         let routes: Router = crate::prometheus::routes(Arc::clone(&self.subject), config);
         let mut addresses = Vec::new();
-        for (port, speaks) in ports {
+        for (port, speaks) in metrics_ports(config)? {
+            self.subject.presents(&speaks);
             let port = Port {
                 name: "metrics port",
                 address: config.address.clone(),
@@ -128,9 +149,10 @@ impl Site {
                 idle_max: Port::IDLE_MAX,
                 connections_max: Port::CONNECTIONS_MAX,
                 speaks,
+                access: access.clone(),
             };
             let address = web.open(port, routes.clone())?;
-            tracing::info!(%address, "metrics are at /metrics; they answer {}", reach(address));
+            tracing::info!(%address, "metrics are at /metrics");
             addresses.push(address);
         }
         Ok(addresses)
@@ -156,11 +178,23 @@ fn speaks(config: &Admin, certificates: &Certificates) -> Result<Speaks, tls::Er
     })
 }
 
-/// Who reaches a port: operators should notice if that is everybody.
-fn reach(address: SocketAddr) -> &'static str {
-    if address.ip().is_unspecified() {
-        "everybody who reaches this machine, without a login"
-    } else {
-        "at this address only, without a login"
-    }
+fn metrics_ports(config: &MetricsPort) -> Result<Vec<(u16, Speaks)>, tls::Error> {
+    let secure = || tls::Server::open(config.certificates.options.clone()).map(Arc::new);
+    Ok(match (config.http, config.https) {
+        (Some(http), Some(https)) if http == https => vec![(http, Speaks::Both(secure()?))],
+        (http, https) => {
+            let https = https.map(|port| secure().map(|server| (port, Speaks::Tls(server))));
+            let http = http.map(|port| (port, Speaks::Plain));
+            http.into_iter().chain(https.transpose()?).collect()
+        }
+    })
+}
+
+fn access(config: &HttpAccess) -> Result<Access, TokenError> {
+    Ok(Access {
+        tokens: config.token_file.as_deref().map(Tokens::open).transpose()?,
+        hosts: config.hosts.clone(),
+        hosts_setting: "quorate.http.allowedHosts",
+        ..Access::default()
+    })
 }

@@ -1,7 +1,8 @@
 //! The server that the ports tell of.
 
 use server::{Facts, Handle};
-use std::sync::OnceLock;
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use web::Speaks;
 
 /// What is known of a server before it starts.
 #[derive(Clone, Debug, Default)]
@@ -19,11 +20,29 @@ pub struct About {
 pub(crate) struct Subject {
     about: About,
     handle: OnceLock<Handle>,
+    /// Of the HTTP ports with TLS.
+    certificates: Mutex<Vec<Arc<tls::Server>>>,
 }
 
 impl Subject {
     pub(crate) fn new(about: About) -> Subject {
-        Subject { about, handle: OnceLock::new() }
+        Subject { about, handle: OnceLock::new(), certificates: Mutex::default() }
+    }
+
+    /// Notes the certificate of an HTTP port, if it has one.
+    pub(crate) fn presents(&self, speaks: &Speaks) {
+        if let Speaks::Tls(server) | Speaks::Both(server) = speaks {
+            self.certificates
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .push(Arc::clone(server));
+        }
+    }
+
+    /// When the first of these certificates expires, in seconds since 1970.
+    pub(crate) fn certificate_expiry(&self) -> Option<i64> {
+        let servers = self.certificates.lock().unwrap_or_else(PoisonError::into_inner);
+        servers.iter().filter_map(|server| Some(server.expiry()?.not_after)).min()
     }
 
     /// The server has recovered its data, and runs.

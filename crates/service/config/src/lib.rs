@@ -14,6 +14,7 @@
 
 mod assemble;
 pub mod dynamic;
+mod effective;
 mod ensemble;
 mod error;
 mod flags;
@@ -26,15 +27,17 @@ mod sources;
 mod start_script;
 mod value;
 
+pub use effective::Effective;
 pub use ensemble::ReadFile;
 pub use error::{At, Error, Errors, Warning};
 pub use flags::from_jvm_flags;
 pub use folders::{Folder, Holds, LookAt};
 pub use model::{
     Admin, Audit, Auth, BetweenServers, Certificates, Config, ConnectionThrottle, Containers,
-    DigestAlgorithm, Encryption, Engine, Ensemble, Features, Files, FurtherSchemes, Kerberos,
-    Limits, Listen, Logins, MemberGuests, MemberLogins, MetricsPort, OwnLogin, RequestThrottle,
-    Secret, Sessions, SnapshotCompression, Speaks, Storage, Times, Tls, Udp, Users, Web, Words,
+    DigestAlgorithm, Encryption, Engine, Ensemble, Features, Files, FurtherSchemes, HttpAccess,
+    Kerberos, Limits, Listen, Logins, MemberGuests, MemberLogins, MetricsPort, OwnLogin,
+    RequestThrottle, Secret, Sessions, SnapshotCompression, Speaks, Storage, Times, Tls, Udp,
+    Users, Web, Words,
 };
 pub use sources::{Loaded, Sources};
 pub use start_script::{Launcher, START_SCRIPTS, Script, Variable, client_flags, variable_after};

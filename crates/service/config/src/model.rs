@@ -21,7 +21,7 @@ pub use audit::Audit;
 pub use ensemble::{Engine, Ensemble, Files, Times, Udp};
 pub use logins::{FurtherSchemes, Kerberos, Logins, MemberGuests, MemberLogins, OwnLogin, Users};
 pub use tls::{BetweenServers, Certificates, Tls};
-pub use web::{Admin, Encryption, MetricsPort, Web};
+pub use web::{Admin, Encryption, HttpAccess, MetricsPort, Web};
 
 /// The configuration of a server.
 #[derive(Clone, Debug, PartialEq)]

@@ -301,6 +301,12 @@ impl Settings {
         self.map.get(name)
     }
 
+    /// The settings that have an effect, under their canonical names.
+    pub(crate) fn honoured(&self) -> impl Iterator<Item = (&str, &Setting)> {
+        let all = self.map.iter().map(|(name, setting)| (name.as_str(), setting));
+        all.filter(|(_, setting)| setting.key.disposition == Disposition::Honoured)
+    }
+
     /// The settings whose keys begin so: those of a family, as `authProvider.`.
     pub(crate) fn family(&self, beginning: &str) -> impl Iterator<Item = &Setting> {
         let from_there = self.map.range(beginning.to_owned()..);

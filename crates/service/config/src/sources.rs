@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crate::assemble;
+use crate::effective::{Effective, effective};
 use crate::ensemble::{Outside, ReadFile};
 use crate::error::{At, Error, Errors, Warning};
 use crate::flags::{self, Piece};
@@ -25,6 +26,8 @@ pub struct Loaded {
     /// What the sources set, by the names of ZooKeeper's system properties, sorted. Secrets are
     /// hidden.
     pub properties: Vec<(String, String)>,
+    /// Every setting that has an effect, with its source.
+    pub effective: Vec<Effective>,
 }
 
 /// The sources of one configuration.
@@ -181,7 +184,8 @@ impl Sources {
         flags::mark_used(&mut warnings, &settings.used_flags);
         warnings.append(&mut settings.warnings);
         warnings.sort_by_key(|warning| place(&warning.at));
-        Ok(Loaded { config, warnings, properties: settings.properties() })
+        let effective = effective(&settings, &config);
+        Ok(Loaded { config, warnings, properties: settings.properties(), effective })
     }
 }
 

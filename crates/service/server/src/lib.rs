@@ -9,6 +9,7 @@
 //! can take more memory, files or connections than the limits allow.
 
 mod audit;
+mod check;
 mod clock;
 mod configuration;
 mod connection;
@@ -51,6 +52,7 @@ mod wakes;
 
 pub use ::migration::{Moved, Standing, Survivor};
 pub use audit::write_audit;
+pub use check::check;
 pub use engine::EngineError;
 pub use environment::{environment, file_descriptors};
 pub use export::Snapshot;

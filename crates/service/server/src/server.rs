@@ -356,6 +356,7 @@ where
     published.counters(|counters| count_start(&mut counters.metrics, &took, restored.replayed));
     let (inbox, failure) = (Arc::new(Inbox::default()), Failure::default());
     let workers: Vec<_> = places.iter().map(|place| Arc::clone(&place.worker)).collect();
+    let peer_tls = peers.tls.clone();
     let home = Home::new(Arc::clone(&inbox), places, peers);
     let driver = Driver::new(Parts {
         member,
@@ -382,6 +383,7 @@ where
         relief: Relief::default(),
         deadline: Deadline::default(),
         earlier: Notify::new(),
+        peer_tls,
         ports,
         handshakes,
         snapshots,

@@ -14,6 +14,7 @@ use crate::inbox::Inbox;
 use crate::journalist::Journalist;
 use crate::limits::Limits;
 use crate::listener::{self, Port};
+use crate::peers::PeerTls;
 use crate::published::Published;
 use crate::reads::Reads;
 use crate::relief::{Absences, Relief};
@@ -51,6 +52,8 @@ pub(crate) struct Service {
     pub(crate) ports: Vec<Port>,
     /// The TLS handshakes of clients; `None` if no port speaks TLS.
     pub(crate) handshakes: Option<Handshakes>,
+    /// `None` if no connection between members uses TLS.
+    pub(crate) peer_tls: Option<Arc<PeerTls>>,
     pub(crate) limits: Limits,
     pub(crate) snapshots: Snapshots,
     pub(crate) reads: Reads,

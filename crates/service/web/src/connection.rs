@@ -1,5 +1,6 @@
 //! One connection: requests in, answers out, within the port's limits.
 
+use crate::access::Guard;
 use crate::express::{self, Express};
 use crate::listener::Speaks;
 use crate::seats::Seat;
@@ -44,14 +45,15 @@ pub(crate) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
 
-/// Begins to speak with a client as the port does. `None` if that fails.
+/// Makes the TLS handshake if the port and the client want one. Returns the stream and whether it is
+/// encrypted; `None` if that fails.
 pub(crate) async fn begin(
     socket: TcpStream,
     peer: &mut Peer,
     speaks: Speaks,
     idle_max: Duration,
     seat: &Seat,
-) -> Option<Box<dyn Stream>> {
+) -> Option<(Box<dyn Stream>, bool)> {
     if let Err(error) = socket.set_nodelay(true) {
         tracing::debug!(%error, "an HTTP connection keeps its delay");
     }
@@ -63,12 +65,12 @@ pub(crate) async fn begin(
         };
         let socket = Timed::new(socket, idle_max, seat.pulse());
         io::Result::Ok(match server {
-            None => Box::new(socket) as Box<dyn Stream>,
+            None => (Box::new(socket) as Box<dyn Stream>, false),
             Some(server) => {
                 let stream = server.accept(socket, peer.address.ip()).await?;
                 let shown = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
                 peer.subject = shown.and_then(tls::subject).map(Arc::from);
-                Box::new(stream)
+                (Box::new(stream) as Box<dyn Stream>, true)
             }
         })
     };
@@ -85,14 +87,14 @@ pub(crate) async fn begin(
 /// Serves a connection until the client or the port closes it.
 pub(crate) async fn serve(
     mut stream: Box<dyn Stream>,
-    peer: Peer,
+    (peer, guard): (Peer, Guard),
     seat: Seat,
     Answers { routes, express }: Answers,
     idle_max: Duration,
     mut stopping: watch::Receiver<bool>,
 ) {
     if let Some(express) = &express {
-        let served = express::serve(&mut stream, &**express, idle_max, stopping.clone());
+        let served = express::serve(&mut stream, &**express, &guard, idle_max, stopping.clone());
         let Some(Some(unanswered)) = first(served, seat.given_up()).await else { return };
         let (rest, writer) = tokio::io::split(stream);
         stream = Box::new(tokio::io::join(Cursor::new(unanswered).chain(rest), writer));
@@ -102,10 +104,16 @@ pub(crate) async fn serve(
     let client = peer.clone();
     let answer = service_fn(move |mut request: Request<Incoming>| {
         request.extensions_mut().insert(client.clone());
-        let answer = routes.call(request);
+        let headers = request.headers().iter();
+        let headers = headers.map(|(name, value)| (name.as_str(), value.as_bytes()));
+        let verdict = guard.check(request.uri().path(), headers);
+        let answer = verdict.map(|()| routes.call(request)).map_err(|it| guard.response(it));
         let at_work = at_work.work();
         async move {
-            let answer = answer.await;
+            let answer = match answer {
+                Ok(answer) => answer.await,
+                Err(refusal) => Ok(refusal),
+            };
             drop(at_work);
             answer
         }

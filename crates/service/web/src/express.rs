@@ -3,6 +3,7 @@
 //! A port with much to answer names an [`Express`]. Its requests have no body, and wait for nothing.
 //! hyper serves all others: as soon as one of them comes, it takes over the connection for good.
 
+use crate::access::Guard;
 use crate::connection::{Stream, first};
 use httparse::{EMPTY_HEADER, Status};
 use std::fmt::Write;
@@ -85,6 +86,7 @@ fn push_number(bytes: &mut Vec<u8>, number: usize) {
 pub(crate) async fn serve(
     stream: &mut Box<dyn Stream>,
     express: &dyn Express,
+    guard: &Guard,
     idle_max: Duration,
     mut stopping: watch::Receiver<bool>,
 ) -> Option<Vec<u8>> {
@@ -95,7 +97,7 @@ pub(crate) async fn serve(
         let Some(Ok(Ok(1..))) = come.await else { return None };
         let mut answered = 0;
         let is_other = loop {
-            match simple(&read[answered..]) {
+            match simple(&read[answered..], guard) {
                 Next::Request(target, length) => {
                     if !express.answer(target, &mut reply) {
                         break true;
@@ -139,7 +141,8 @@ enum Next<'b> {
     Other,
 }
 
-fn simple(bytes: &[u8]) -> Next<'_> {
+/// A request that the guard refuses is not simple, so refusals are written in one place.
+fn simple<'b>(bytes: &'b [u8], guard: &Guard) -> Next<'b> {
     let mut headers = [EMPTY_HEADER; HEADERS_MAX];
     let mut request = httparse::Request::new(&mut headers);
     let length = match request.parse(bytes) {
@@ -150,8 +153,9 @@ fn simple(bytes: &[u8]) -> Next<'_> {
     let is_plain = request.method == Some("GET")
         && request.version == Some(1)
         && request.headers.iter().all(|header| !is_special(header));
-    match request.path {
-        Some(target) if is_plain && target.starts_with('/') => Next::Request(target, length),
+    let headers = request.headers.iter().map(|header| (header.name, header.value));
+    match request.path.filter(|target| is_plain && target.starts_with('/')) {
+        Some(target) if guard.check(target, headers).is_ok() => Next::Request(target, length),
         _ => Next::Other,
     }
 }
@@ -176,7 +180,12 @@ const REPLY_BYTES: usize = 64 << 10;
 
 #[cfg(test)]
 mod tests {
-    use super::{Next, Reply, simple};
+    use super::{Guard, Next, Reply};
+
+    fn simple(bytes: &[u8]) -> Next<'_> {
+        let access = std::sync::Arc::default();
+        super::simple(bytes, &Guard { access, is_loopback: true, is_encrypted: false })
+    }
 
     #[test]
     fn only_plain_reads_are_simple() {
@@ -194,6 +203,7 @@ mod tests {
             "GET /a HTTP/1.1\r\nContent-Length: 1\r\n\r\nx",
             "GET /a HTTP/1.1\r\ntransfer-encoding: chunked\r\n\r\n",
             "GET /a HTTP/1.1\r\nConnection: close\r\n\r\n",
+            "GET /a HTTP/1.1\r\nOrigin: http://example.com\r\n\r\n",
             "nonsense\r\n\r\n",
         ] {
             assert!(matches!(simple(other.as_bytes()), Next::Other), "{other}");

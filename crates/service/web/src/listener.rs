@@ -1,5 +1,6 @@
 //! Opens a port and accepts its connections.
 
+use crate::access::{Access, Guard};
 use crate::connection::{self, Answers, Peer, first};
 use crate::seats::Seats;
 use std::io;
@@ -27,6 +28,8 @@ pub struct Port {
     pub connections_max: usize,
     /// Whether connections are encrypted.
     pub speaks: Speaks,
+    /// Who may use it.
+    pub access: Access,
 }
 
 /// What a port speaks.
@@ -45,6 +48,16 @@ impl Port {
     pub const CONNECTIONS_MAX: usize = 256;
     /// The time for silent connections that Jetty has by default.
     pub const IDLE_MAX: Duration = Duration::from_secs(30);
+
+    /// What is unsafe about this port if other hosts can reach it.
+    pub(crate) fn exposure(&self) -> Option<&'static str> {
+        match (&self.speaks, &self.access.tokens) {
+            (Speaks::Tls(server), _) if server.needs_client_certificate() => None,
+            (Speaks::Tls(_), Some(_)) => None,
+            (Speaks::Plain | Speaks::Both(_), Some(_)) => Some("and takes tokens without TLS"),
+            (_, None) => Some("without authentication"),
+        }
+    }
 }
 
 /// Why a port could not be opened.
@@ -110,6 +123,7 @@ async fn accept(
     stopping: watch::Receiver<bool>,
 ) {
     let seats = Arc::new(Seats::new(port.connections_max));
+    let access = Arc::new(port.access.clone());
     for runtime in runtimes.iter().cycle() {
         match listener.accept().await {
             Ok((socket, address)) => {
@@ -127,10 +141,16 @@ async fn accept(
                 let (answers, stopping) = (answers.clone(), stopping.clone());
                 let mut peer = Peer { address, subject: None };
                 let (speaks, idle_max) = (port.speaks.clone(), port.idle_max);
+                let is_loopback = socket.local_addr().map_or(true, is_local);
+                let access = Arc::clone(&access);
                 runtime.spawn(async move {
                     let serving = connection::begin(socket, &mut peer, speaks, idle_max, &seat);
-                    let Some(Some(stream)) = first(serving, seat.given_up()).await else { return };
-                    connection::serve(stream, peer, seat, answers, idle_max, stopping).await;
+                    let Some(Some((stream, is_encrypted))) = first(serving, seat.given_up()).await
+                    else {
+                        return;
+                    };
+                    let client = (peer, Guard { access, is_loopback, is_encrypted });
+                    connection::serve(stream, client, seat, answers, idle_max, stopping).await;
                 });
             }
             Err(error) => {
@@ -140,6 +160,11 @@ async fn accept(
             }
         }
     }
+}
+
+/// Whether only this machine reaches an address.
+pub(crate) fn is_local(address: SocketAddr) -> bool {
+    address.ip().to_canonical().is_loopback()
 }
 
 /// Gives a connection to the thread that is to serve it.

@@ -1,6 +1,6 @@
 //! Ports under clients that are slow, silent, many or wrong.
 
-use crate::{Download, Express, Peer, Port, Reply, Speaks, Upload, Web, blocking, collect};
+use crate::{Access, Download, Express, Peer, Port, Reply, Speaks, Upload, Web, blocking, collect};
 use axum::Router;
 use axum::body::Body;
 use axum::extract::Extension;
@@ -51,6 +51,7 @@ fn port(port: u16, connections_max: usize) -> Port {
         idle_max: IDLE,
         connections_max,
         speaks: Speaks::Plain,
+        access: Access::default(),
     }
 }
 

@@ -81,6 +81,9 @@ impl Web {
         let first = &self.runtimes[0];
         let _runtime = first.enter();
         let (listener, address) = listener::bind(&port)?;
+        if let Some(exposure) = port.exposure().filter(|_| !listener::is_local(address)) {
+            tracing::warn!(%address, "the {} is reachable from other hosts {exposure}", port.name);
+        }
         let (runtimes, stopping) = (Arc::clone(&self.runtimes), self.stopping.subscribe());
         first.spawn(listener::serve(listener, port, answers, runtimes, stopping));
         Ok(address)

@@ -86,6 +86,8 @@ struct Run {
     /// Address of the HTTP API
     #[arg(long, value_name = "IP:PORT", default_value = "127.0.0.1:8500")]
     http: SocketAddr,
+    #[command(flatten)]
+    protection: web::PortFlags,
     /// Address for queries of names
     #[arg(long, value_name = "IP:PORT", default_value = "127.0.0.1:8600")]
     dns: SocketAddr,
@@ -200,6 +202,7 @@ fn options(run: &Run) -> Result<Options, String> {
         data: run.data_dir.clone(),
         keys,
         http: Some(run.http),
+        protection: run.protection.clone(),
         dns: Some(run.dns),
         domain: run.domain.clone(),
         services: run.service.clone(),

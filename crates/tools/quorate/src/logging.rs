@@ -9,6 +9,7 @@ mod output;
 
 pub(crate) use file::Rotation;
 
+use crate::serve::{BAD_CONFIG, fail};
 use clap::ValueEnum;
 use file::LogFile;
 use output::Output;
@@ -17,6 +18,7 @@ use std::io::{self, ErrorKind, Write};
 use std::os::fd::AsFd;
 use std::panic::PanicHookInfo;
 use std::path::{Path, PathBuf};
+use std::process::ExitCode;
 use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 use tracing::Subscriber;
@@ -160,6 +162,15 @@ pub(crate) fn flush() {
     for output in OUTPUTS.get().iter().flat_map(|outputs| outputs.all()) {
         output.flush(until.saturating_duration_since(Instant::now()));
     }
+}
+
+/// Runs a command with a log on stderr.
+pub(crate) fn to_stderr(level: Option<&str>, command: impl FnOnce() -> ExitCode) -> ExitCode {
+    let rotation = Rotation { size_max: 0, keep: 0 };
+    let log = Logging { level, format: Format::default(), file: None, audit_file: None, rotation };
+    let end = start(log).map_or_else(|text| fail(BAD_CONFIG, &text), |()| command());
+    flush();
+    end
 }
 
 /// Writes to stderr why the process ends, after everything that was logged, and to the log file if

@@ -5,6 +5,7 @@
 
 #[cfg(feature = "registry")]
 mod agent;
+mod check;
 mod container;
 mod logging;
 mod manual;
@@ -47,7 +48,7 @@ enum Command {
     #[command(hide = true)]
     Held(lock::Held),
     #[cfg(feature = "registry")]
-    Agent(agent::Arguments),
+    Agent(Box<agent::Arguments>),
     #[cfg(not(feature = "registry"))]
     Agent(omitted::Omitted),
     Ring(rings::Arguments),
@@ -92,10 +93,14 @@ fn run(command: Command) -> ExitCode {
         Command::Elect(arguments) => lock::elect(&arguments),
         Command::Held(arguments) => lock::run_held(&arguments),
         #[cfg(feature = "registry")]
-        Command::Agent(arguments) => agent::run(arguments),
+        Command::Agent(arguments) => agent::run(*arguments),
         #[cfg(not(feature = "registry"))]
         Command::Agent(_) => omitted::refuse("agent", "registry"),
         Command::Ring(arguments) => rings::run(&arguments),
+        #[cfg(feature = "transactions")]
+        Command::Tx(arguments) if arguments.is_server() => {
+            logging::to_stderr(Some("warn,web=info,tls=info"), || tx::run(&arguments))
+        }
         #[cfg(feature = "transactions")]
         Command::Tx(arguments) => tx::run(&arguments),
         #[cfg(not(feature = "transactions"))]

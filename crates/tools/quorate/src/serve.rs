@@ -1,5 +1,6 @@
 //! `quorate serve`: reads arguments and files, runs a server, and stops it at a signal.
 
+use crate::check;
 use crate::logging::{self, Format, Logging, Rotation};
 use crate::notify;
 use crate::signals::Signals;
@@ -23,6 +24,9 @@ pub(crate) struct Arguments {
     /// A zoo.cfg; or as ZooKeeper takes them: `clientPort dataDir`, then `tickTime maxClientCnxns`
     #[arg(value_name = "ZOO_CFG | CLIENT_PORT DATA_DIR", num_args = 0..=4)]
     pub(crate) positional: Vec<String>,
+    /// Validate the configuration and its files, print each setting with its source, and exit
+    #[arg(long)]
+    pub(crate) check: bool,
     /// Directory with zookeeper-env.sh and java.env, in place of ZOOCFGDIR
     #[arg(long, value_name = "DIR")]
     pub(crate) config_dir: Option<PathBuf>,
@@ -74,8 +78,8 @@ Environment:
 
   Assignments in zookeeper-env.sh and java.env count too, beside zoo.cfg and in ZOOCFGDIR.
 
-Exit codes: 0 stopped by a signal, 1 failure (port in use, corrupt data), 2 bad arguments or
-configuration, 3 data directory unusable";
+Exit codes: 0 stopped by a signal, or valid for --check, 1 failure (port in use, corrupt data),
+2 bad arguments or configuration, 3 data directory unusable";
 
 fn key_value(text: &str) -> Result<(String, String), String> {
     let (key, value) = text.split_once('=').ok_or("expected KEY=VALUE")?;
@@ -90,6 +94,9 @@ pub(crate) fn run(arguments: &Arguments) -> ExitCode {
             return fail(BAD_CONFIG, &format!("Invalid config, exiting abnormally\n{text}"));
         }
     };
+    if arguments.check {
+        return logging::to_stderr(arguments.log_level.as_deref(), || check::run(&loaded));
+    }
     let log = Logging {
         level: arguments.log_level.as_deref(),
         format: arguments.log_format,

@@ -22,6 +22,14 @@ pub struct Tx {
     command: Command,
 }
 
+impl Tx {
+    /// Whether the command runs a server, and so needs a log.
+    #[must_use]
+    pub fn is_server(&self) -> bool {
+        matches!(self.command, Command::Serve(_))
+    }
+}
+
 const AFTER_HELP: &str = "\
 FILE has a line for each database: its name, which is the same for all programs, and its URL.
 

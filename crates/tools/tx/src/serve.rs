@@ -8,15 +8,17 @@ use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
 use tx_service::{Allowed, Calls, Service, routes};
-use web::{Port, Speaks, Web};
+use web::{Port, PortFlags, Speaks, Web};
 
 #[derive(Debug, Args)]
 pub(crate) struct Serve {
     #[command(flatten)]
     place: Place,
-    /// Address of the API. It has no access rules: whoever reaches it can use it
+    /// Address of the API
     #[arg(long, value_name = "IP:PORT", default_value = "127.0.0.1:8700")]
     http: SocketAddr,
+    #[command(flatten)]
+    protection: PortFlags,
     /// URL at which other servers' clients reach this one [default: that of --http]
     #[arg(long, value_name = "URL")]
     url: Option<String>,
@@ -30,7 +32,9 @@ impl Serve {
     pub(crate) async fn run(&self) -> Result<bool> {
         let allowed = Allowed::new(&self.allow)
             .map_err(|url| anyhow::anyhow!("--allow {url}: expected a URL without .. or %"))?;
-        let url = self.url.clone().unwrap_or_else(|| format!("http://{}", self.http));
+        let (speaks, access) = self.protection.open()?;
+        let scheme = if matches!(speaks, Speaks::Plain) { "http" } else { "https" };
+        let url = self.url.clone().unwrap_or_else(|| format!("{scheme}://{}", self.http));
         let (coordinator, databases) = self.place.open(&url, Some(SWEEP_EVERY)).await?;
         for warning in coordinator.survey().await?.warnings {
             eprintln!("quorate: {warning}");
@@ -47,11 +51,12 @@ impl Serve {
             port: self.http.port(),
             idle_max: IDLE_MAX,
             connections_max: CONNECTIONS_MAX,
-            speaks: Speaks::Plain,
+            speaks,
+            access,
         };
         let web = Web::start().context("no thread")?;
         let address = web.open(port, routes(service))?;
-        eprintln!("quorate: transactions at http://{address}");
+        eprintln!("quorate: transactions at {scheme}://{address}");
         tokio::select! {
             _ = stop.recv() => {}
             _ = interrupt.recv() => {}

@@ -33,6 +33,7 @@ fn port() -> Port {
         idle_max: Port::IDLE_MAX,
         connections_max: 10,
         speaks: Speaks::Plain,
+        access: web::Access::default(),
     }
 }
 

@@ -67,6 +67,10 @@ gauges! {
         quorum_size: Option<i64>,
         /// In how many settings connected members differ from this one; `None` over ZAB.
         differing_settings_count: Option<i64>,
+        /// When the certificate for clients expires; `None` without TLS.
+        client_cert_expiry_timestamp_seconds: Option<i64>,
+        /// When the certificate for members expires; `None` without TLS.
+        quorum_cert_expiry_timestamp_seconds: Option<i64>,
         /// Observers that follow this follower; `None` if it accepts none.
         synced_observers: Option<i64>,
         /// A leader's values; `None` elsewhere.
@@ -152,6 +156,12 @@ impl Gauges {
         if let Some(count) = self.differing_settings_count {
             visit("differing_settings_count", count.into());
         }
+        if let Some(time) = self.client_cert_expiry_timestamp_seconds {
+            visit("client_cert_expiry_timestamp_seconds", time.into());
+        }
+        if let Some(time) = self.quorum_cert_expiry_timestamp_seconds {
+            visit("quorum_cert_expiry_timestamp_seconds", time.into());
+        }
         if let Some(observers) = self.synced_observers {
             visit("synced_observers", observers.into());
         }
@@ -226,6 +236,16 @@ pub(crate) const OTHER_GAUGES: &[Declared] = &[
         "differing_settings_count",
         "member",
         "Settings in which connected members differ from this one.",
+    ),
+    gauge(
+        "client_cert_expiry_timestamp_seconds",
+        "tls",
+        "When the certificate for clients, or its CA, expires, since 1970.",
+    ),
+    gauge(
+        "quorum_cert_expiry_timestamp_seconds",
+        "tls",
+        "When the certificate for members, or its CA, expires, since 1970.",
     ),
     gauge("synced_observers", "member", "Observers that are up to date."),
     gauge("learners", "leader", "Connected followers and observers."),

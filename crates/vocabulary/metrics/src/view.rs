@@ -206,6 +206,8 @@ mod tests {
             leader: Some(LeaderGauges::default()),
             ring: Some(RingGauges::default()),
             differing_settings_count: Some(0),
+            client_cert_expiry_timestamp_seconds: Some(0),
+            quorum_cert_expiry_timestamp_seconds: Some(0),
             ..Gauges::default()
         };
         let shown = lines(&gauges, &Traffic::default(), &Metrics::default()).join("\n");

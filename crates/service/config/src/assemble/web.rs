@@ -4,12 +4,16 @@ use std::time::Duration;
 
 use super::tls;
 use crate::keys::{self, Disposition, Key};
-use crate::model::{Admin, Certificates, Encryption, MetricsPort, Web};
+use crate::model::{Admin, Certificates, Encryption, HttpAccess, MetricsPort, Web};
 use crate::settings::Settings;
 use tls_options::{ClientAuth, Options, Version};
 
 pub(super) fn web(settings: &mut Settings) -> Web {
-    Web { admin: admin(settings), metrics: metrics(settings) }
+    let access = HttpAccess {
+        token_file: settings.text("quorate.http.tokenFile").map(Into::into),
+        hosts: tls::list(settings, "quorate.http.allowedHosts").unwrap_or_default(),
+    };
+    Web { admin: admin(settings), metrics: metrics(settings), access }
 }
 
 /// ZooKeeper 3.9 opens the admin server on all addresses without being asked, and 3.10 does not. Here

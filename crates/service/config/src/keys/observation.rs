@@ -2,7 +2,7 @@
 
 use super::Disposition::{Honoured, Inert};
 use super::Fallback::{Derived, Is, Unset};
-use super::Kind::{Address, Csv, LenientBool, Secret, Text};
+use super::Kind::{Address, Csv, LenientBool, Path, Secret, Text};
 use super::Unit::{Count, Milliseconds, Seconds};
 use super::tls::FORMATS;
 use super::{Key, NO_COMPONENT, PORT, any_int, ignored, ignored_unless, keys};
@@ -28,6 +28,10 @@ pub(super) const ROWS: &[Key] = keys! {
         "Whether snapshots can be fetched";
     Property "admin.restore.enabled" LenientBool, Is("true"), Honoured,
         "Whether snapshots can be restored";
+    Own "quorate.http.tokenFile" Path, Unset, Honoured,
+        "File with bearer tokens; the admin server and the metrics port require one of them";
+    Own "quorate.http.allowedHosts" Csv, Unset, Honoured,
+        "Further names that these ports accept in the Host and Origin headers";
     Own "metricsProvider.className" Text, Is("org.apache.zookeeper.metrics.impl.DefaultMetricsProvider"),
         Honoured, "Class that publishes the metrics: there is one with a port, for Prometheus";
     Own "metricsProvider.httpHost" Address, Is("0.0.0.0"), Honoured, "Address for Prometheus";

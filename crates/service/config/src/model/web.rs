@@ -2,6 +2,7 @@
 //! keys of `zoo.cfg`.
 
 use super::Certificates;
+use std::path::PathBuf;
 use std::time::Duration;
 
 /// The settings of the HTTP ports.
@@ -12,6 +13,17 @@ pub struct Web {
     pub admin: Option<Admin>,
     /// The port for Prometheus; `None` unless `metricsProvider.className` names that provider.
     pub metrics: Option<MetricsPort>,
+    /// Who may use both.
+    pub access: HttpAccess,
+}
+
+/// Who may use the HTTP ports.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct HttpAccess {
+    /// The bearer tokens of which a request needs one (`quorate.http.tokenFile`).
+    pub token_file: Option<PathBuf>,
+    /// Further names that are accepted in `Host` and `Origin` (`quorate.http.allowedHosts`).
+    pub hosts: Vec<String>,
 }
 
 /// The settings of the admin server.

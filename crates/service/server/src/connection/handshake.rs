@@ -24,7 +24,7 @@ use words::Word;
 
 /// What the handshakes of all clients share.
 pub(crate) struct Handshakes {
-    tls: tls::Server,
+    pub(crate) tls: tls::Server,
     /// `None` once the server stops.
     runtime: Mutex<Option<Runtime>>,
     under_way: AtomicUsize,

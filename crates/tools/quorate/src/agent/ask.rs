@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::io::{self, Write};
 use std::process::ExitCode;
 use std::time::Duration;
-use ureq::http::{Method, Request};
+use web::http::{Method, Request};
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Command {
@@ -62,8 +62,10 @@ pub(super) enum Command {
 #[derive(Debug, Args)]
 pub(super) struct Agent {
     /// Address of its HTTP API
-    #[arg(long, value_name = "IP:PORT", default_value = "127.0.0.1:8500")]
+    #[arg(long, value_name = "HOST:PORT | URL", default_value = "127.0.0.1:8500")]
     http: String,
+    #[command(flatten)]
+    credentials: web::ClientFlags,
     /// Print JSON
     #[arg(long)]
     json: bool,
@@ -162,18 +164,12 @@ impl Agent {
     }
 
     fn ask(&self, method: Method, path: &str, body: &str) -> Result<String, Failure> {
-        let config = ureq::Agent::config_builder()
-            .http_status_as_error(false)
-            .timeout_global(Some(PATIENCE))
-            .proxy(None)
-            .build();
-        let agent = ureq::Agent::new_with_config(config);
-        let request = Request::builder().method(method).uri(format!("http://{}{path}", self.http));
-        let mut answer = agent
-            .run(request.body(body.to_owned())?)
-            .map_err(|error| format!("no agent answers at {}: {error}", self.http))?;
-        let text = answer.body_mut().read_to_string()?;
-        if answer.status().is_success() { Ok(text) } else { Err(text.trim_end().into()) }
+        let request = Request::builder().method(method).uri(path).body(body.to_owned())?;
+        let answer = self.credentials.client(&self.http, None)?.send(request, PATIENCE);
+        let answer =
+            answer.map_err(|error| format!("no agent answers at {}: {error}", self.http))?;
+        let (status, text) = (answer.status, answer.text()?);
+        if status.is_success() { Ok(text) } else { Err(text.trim_end().into()) }
     }
 }
 

@@ -1,0 +1,72 @@
+//! The settings that count, each with its source, for `quorate serve --check`.
+
+use crate::keys::{self, Disposition, Fallback, Kind};
+use crate::model::Config;
+use crate::settings::Settings;
+use std::collections::BTreeMap;
+
+/// A setting that has an effect.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Effective {
+    /// Its name in `zoo.cfg`.
+    pub name: String,
+    /// Its value on one line; `***` for a secret.
+    pub value: String,
+    /// The file and line, the variable, `command line`, or `default`.
+    pub source: String,
+}
+
+/// Those that a source sets come first, and then the defaults; each part is sorted by name.
+pub(crate) fn effective(settings: &Settings, config: &Config) -> Vec<Effective> {
+    let mut set = BTreeMap::new();
+    for (name, setting) in settings.honoured() {
+        let value = if setting.key.kind == Kind::Secret { "***" } else { &setting.entry.value };
+        set.insert(name.to_owned(), (value.to_owned(), setting.entry.at.to_string()));
+    }
+    if let Some(ensemble) = &config.ensemble {
+        let file = ensemble.files.as_ref().and_then(|files| files.dynamic_file.as_ref());
+        if let Some(file) = file {
+            let lines = ensemble.committed.to_string();
+            for (name, value) in lines.lines().filter_map(|line| line.split_once('=')) {
+                set.insert(name.to_owned(), (value.to_owned(), file.display().to_string()));
+            }
+        }
+        set.insert("myid".to_owned(), (ensemble.me.0.to_string(), "file myid or --id".to_owned()));
+    }
+    let unset = keys::all().filter(|key| !key.is_family() && !set.contains_key(key.name));
+    let defaults: BTreeMap<_, _> = unset
+        .filter(|key| key.disposition == Disposition::Honoured)
+        .filter_map(|key| {
+            let value = computed(key.name, config).or_else(|| match key.fallback {
+                Fallback::Is(value) => Some(value.to_owned()),
+                Fallback::Derived(how) => Some(format!("({how})")),
+                Fallback::Unset | Fallback::Required => None,
+            })?;
+            Some((key.name.to_owned(), (value, "default".to_owned())))
+        })
+        .collect();
+    let all = set.into_iter().chain(defaults);
+    all.map(|(name, (value, source))| Effective { name, value: on_one_line(&value), source })
+        .collect()
+}
+
+/// The defaults that depend on other settings.
+fn computed(name: &str, config: &Config) -> Option<String> {
+    Some(match name {
+        "admin.enableServer" => config.web.admin.is_some().to_string(),
+        "clientPort" if config.listen.speaks != crate::Speaks::Tls => {
+            config.listen.port.to_string()
+        }
+        "dataDir" => config.storage.data_dir.display().to_string(),
+        "dataLogDir" => config.storage.data_log_dir.display().to_string(),
+        "maxSessionTimeout" => config.sessions.timeout_max.as_millis().to_string(),
+        "minSessionTimeout" => config.sessions.timeout_min.as_millis().to_string(),
+        _ => return None,
+    })
+}
+
+fn on_one_line(value: &str) -> String {
+    let shown =
+        |it: char| if it.is_control() { it.escape_default().to_string() } else { it.into() };
+    value.chars().map(shown).collect()
+}

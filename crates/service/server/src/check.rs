@@ -1,0 +1,46 @@
+//! Finds what would keep a server from starting, without its ports and without changing its data.
+
+use crate::server::StartError;
+use crate::settings::Settings;
+use crate::{engine, tickets};
+use config::{Config, Speaks};
+use rustix::fs::{Access, access};
+use std::io;
+use std::path::Path;
+use storage::{LockError, StdDisk};
+
+/// Reads the key stores, keytabs and keyrings of a configuration, and looks at its directories.
+/// Returns every error.
+#[must_use]
+pub fn check(config: &Config) -> Vec<StartError> {
+    let mut settings = Settings::new(config.clone(), String::new());
+    let mut ports = std::iter::once(&config.listen).chain(&config.tls.listen);
+    let clients = match ports.any(|port| port.speaks != Speaks::Plain) {
+        true => tls::Server::open(config.tls.clients.options.clone()).map(drop),
+        false => Ok(()),
+    };
+    let mut dirs = vec![&config.storage.data_dir, &config.storage.data_log_dir];
+    dirs.dedup();
+    let results = [
+        settings.keeper.auth.validate().map_err(StartError::Auth),
+        tickets::open(&mut settings),
+        clients.map_err(StartError::from),
+        settings.peers().map(drop),
+        settings.member().map(drop).map_err(StartError::from),
+        engine::check_data(&StdDisk, &settings).map_err(StartError::from),
+    ];
+    let dirs = dirs.into_iter().map(|dir| {
+        check_directory(dir, config.storage.dir_autocreate)
+            .map_err(|source| LockError::Unusable { path: dir.clone(), source }.into())
+    });
+    results.into_iter().chain(dirs).filter_map(Result::err).collect()
+}
+
+fn check_directory(dir: &Path, may_create: bool) -> io::Result<()> {
+    let dir = std::path::absolute(dir)?;
+    let nearest = dir.ancestors().find(|above| !may_create || above.exists()).unwrap_or(&dir);
+    if !nearest.metadata()?.is_dir() {
+        return Err(io::ErrorKind::NotADirectory.into());
+    }
+    Ok(access(nearest, Access::WRITE_OK | Access::EXEC_OK)?)
+}

@@ -1,0 +1,174 @@
+//! Decides who may use a port: the checks of `Host`, `Origin` and bearer tokens.
+//!
+//! A browser sends requests wherever a page tells it to, also to loopback. It names a foreign page
+//! in `Origin` or `Sec-Fetch-Site`. A page can avoid both by pointing its own DNS name at 127.0.0.1
+//! (DNS rebinding), and then `Host` has that name.
+
+use crate::tokens::Tokens;
+use axum::http::{StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use std::net::IpAddr;
+use std::sync::{Arc, LazyLock};
+
+/// Who may use a port. By default every program may, and no page of another site.
+#[derive(Clone, Debug, Default)]
+pub struct Access {
+    /// A request needs one of these, if there are any.
+    pub tokens: Option<Arc<Tokens>>,
+    /// Paths that need no token, such as those of health probes.
+    pub public_paths: &'static [&'static str],
+    /// Further names that are accepted in `Host` and `Origin`.
+    pub hosts: Vec<String>,
+    /// The flag or key that sets `hosts`, for the text of a refusal.
+    pub hosts_setting: &'static str,
+}
+
+/// The rules for one connection.
+#[derive(Clone, Debug)]
+pub(crate) struct Guard {
+    pub(crate) access: Arc<Access>,
+    /// Whether the client has connected to a loopback address.
+    pub(crate) is_loopback: bool,
+    pub(crate) is_encrypted: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Refusal {
+    ForeignPage,
+    UnknownHost,
+    NoToken,
+}
+
+/// What the headers of a request say about its sender.
+#[derive(Default)]
+struct Sender<'a> {
+    host: Option<&'a str>,
+    origin: Option<&'a str>,
+    is_cross_site: bool,
+    is_navigation: bool,
+    is_proxied: bool,
+    /// A page can change `Accept-Language`, but cannot remove it.
+    may_be_browser: bool,
+    has_token: bool,
+}
+
+impl Guard {
+    /// Checks a request by its path and query, and its headers.
+    pub(crate) fn check<'a>(
+        &self,
+        target: &str,
+        headers: impl Iterator<Item = (&'a str, &'a [u8])>,
+    ) -> Result<(), Refusal> {
+        let sender = self.read(headers);
+        if self.is_foreign_page(&sender) {
+            return Err(Refusal::ForeignPage);
+        }
+        let path = target.split_once('?').map_or(target, |(path, _)| path);
+        if self.access.tokens.is_some() && !self.access.public_paths.contains(&path) {
+            return if sender.has_token { Ok(()) } else { Err(Refusal::NoToken) };
+        }
+        // With TLS the browser compares the name with the certificate.
+        let may_be_rebound =
+            self.is_loopback && !self.is_encrypted && (sender.may_be_browser || !sender.is_proxied);
+        let is_known = |host| is_private(name_in(host)) || self.is_listed(name_in(host));
+        if may_be_rebound && !sender.host.is_none_or(is_known) {
+            return Err(Refusal::UnknownHost);
+        }
+        Ok(())
+    }
+
+    pub(crate) fn response(&self, refusal: Refusal) -> Response {
+        let setting = self.access.hosts_setting;
+        let forbidden = |what| {
+            (StatusCode::FORBIDDEN, format!("{what}; {setting} allows a name\n")).into_response()
+        };
+        match refusal {
+            Refusal::ForeignPage => forbidden("a web page of another site may not use this port"),
+            Refusal::UnknownHost => forbidden("the Host header does not name this machine"),
+            Refusal::NoToken => {
+                let text = "a valid token is required: send `Authorization: Bearer TOKEN`\n";
+                (StatusCode::UNAUTHORIZED, [(header::WWW_AUTHENTICATE, "Bearer")], text)
+                    .into_response()
+            }
+        }
+    }
+
+    fn read<'a>(&self, headers: impl Iterator<Item = (&'a str, &'a [u8])>) -> Sender<'a> {
+        let mut sender = Sender::default();
+        let accepts = |token: &str| self.access.tokens.as_ref().is_some_and(|it| it.accepts(token));
+        for (name, value) in headers {
+            let is = |other: &str| name.eq_ignore_ascii_case(other);
+            let text = || str::from_utf8(value).unwrap_or(NOT_TEXT).trim();
+            match () {
+                () if is("host") => sender.host = Some(text()),
+                () if is("origin") => sender.origin = Some(text()),
+                () if is("sec-fetch-site") => sender.is_cross_site = text().ends_with("-site"),
+                () if is("sec-fetch-mode") => sender.is_navigation = text() == "navigate",
+                () if is("accept-language") => sender.may_be_browser = true,
+                () if is("authorization") => {
+                    sender.has_token |= bearer(text()).is_some_and(accepts)
+                }
+                () if TOKEN_HEADERS.into_iter().any(is) => sender.has_token |= accepts(text()),
+                () => sender.is_proxied |= PROXY_HEADERS.into_iter().any(is),
+            }
+        }
+        sender
+    }
+
+    fn is_foreign_page(&self, sender: &Sender<'_>) -> bool {
+        let Some(origin) = sender.origin else {
+            // Links from a dashboard to a server are common. Some commands act on a GET, so no
+            // page may open a loopback port that way.
+            return sender.is_cross_site && (self.is_loopback || !sender.is_navigation);
+        };
+        origin.split_once("://").is_none_or(|(_, site)| {
+            let is_own = sender.host.is_some_and(|host| host.eq_ignore_ascii_case(site));
+            !is_own && !self.is_listed(name_in(site))
+        })
+    }
+
+    fn is_listed(&self, name: &str) -> bool {
+        self.access.hosts.iter().any(|listed| name_in(listed).eq_ignore_ascii_case(name))
+    }
+}
+
+fn bearer(authorization: &str) -> Option<&str> {
+    let (scheme, token) = authorization.split_once(' ')?;
+    scheme.eq_ignore_ascii_case("bearer").then(|| token.trim())
+}
+
+/// The name or address in `host:port`. An operator may also list a URL.
+fn name_in(site: &str) -> &str {
+    let site = site.split_once("://").map_or(site, |(_, rest)| rest);
+    let name = match site.strip_prefix('[') {
+        Some(rest) => rest.split_once(']').map_or(site, |(address, _)| address),
+        None => site.split([':', '/']).next().unwrap_or(site),
+    };
+    name.trim_end_matches('.')
+}
+
+/// Whether no stranger can decide where this name leads.
+fn is_private(name: &str) -> bool {
+    static OWN: LazyLock<Vec<String>> = LazyLock::new(|| {
+        let read = |path| std::fs::read_to_string(path).unwrap_or_default();
+        let text = read("/etc/hosts") + "\n" + &read("/proc/sys/kernel/hostname");
+        let lines = text.lines().filter_map(|line| line.split('#').next());
+        lines.flat_map(str::split_whitespace).map(str::to_owned).collect()
+    });
+    let Some((_, top)) = name.rsplit_once('.') else { return true };
+    name.parse::<IpAddr>().is_ok()
+        || PRIVATE_DOMAINS.iter().any(|private| top.eq_ignore_ascii_case(private))
+        || OWN.iter().any(|own| own.eq_ignore_ascii_case(name))
+}
+
+/// For Consul's clients, and for requests whose `Authorization` has a login of ZooKeeper.
+const TOKEN_HEADERS: [&str; 2] = ["x-consul-token", "x-quorate-token"];
+const PROXY_HEADERS: [&str; 4] = ["forwarded", "via", "x-forwarded-for", "x-forwarded-proto"];
+/// Top-level domains in which the public cannot register names.
+const PRIVATE_DOMAINS: [&str; 6] =
+    ["consul", "internal", "local", "localdomain", "localhost", "svc"];
+/// Stands for a value that is not UTF-8. It is no host, origin or token.
+const NOT_TEXT: &str = "not text.invalid";
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,149 @@
+//! A blocking client for the commands that call a port. It makes one connection for each request,
+//! and uses neither proxies nor redirects.
+
+use crate::connection::Stream;
+use crate::tokens::TokenError;
+use axum::body::Bytes;
+use axum::http::{HeaderMap, Request, Response, StatusCode, Uri, header};
+use hyper::body::{Body, Incoming};
+use hyper::client::conn::http1;
+use hyper_util::rt::TokioIo;
+use std::error::Error;
+use std::future::poll_fn;
+use std::io::{self, Read};
+use std::pin::Pin;
+use std::time::Duration;
+use tokio::net::TcpStream;
+use tokio::runtime::{Builder, Runtime};
+use tokio::time::timeout;
+
+/// A client of one port.
+#[derive(Debug)]
+pub struct Client {
+    url: Uri,
+    tls: Option<tls::Client>,
+    token: Option<String>,
+}
+
+/// Why there is no client.
+#[derive(Debug, thiserror::Error)]
+pub enum ClientError {
+    /// The URL, and what is wrong with it.
+    #[error("{0}: {1}")]
+    Url(String, &'static str),
+    /// A file with certificates or a key cannot be used.
+    #[error(transparent)]
+    Tls(#[from] tls::Error),
+    /// The file with the token cannot be used.
+    #[error(transparent)]
+    Token(#[from] TokenError),
+}
+
+/// A response, whose body is read as it arrives.
+#[derive(Debug)]
+pub struct Received {
+    /// Its status.
+    pub status: StatusCode,
+    /// Its headers.
+    pub headers: HeaderMap,
+    body: Incoming,
+    unread: Bytes,
+    silence_max: Duration,
+    runtime: Runtime,
+}
+
+impl Client {
+    pub(crate) fn new(
+        text: &str,
+        tls: tls::Options,
+        token: Option<String>,
+    ) -> Result<Client, ClientError> {
+        let wrong = || ClientError::Url(text.to_owned(), "expected http:// or https://HOST:PORT");
+        let url: Uri = text.parse().map_err(|_| wrong())?;
+        let tls = match url.scheme_str() {
+            Some("http") => None,
+            Some("https") => Some(tls::Client::open(tls)?),
+            Some(_) | None => return Err(wrong()),
+        };
+        Ok(Client { url, tls, token })
+    }
+
+    /// Sends a request whose URI is a path below the client's URL.
+    ///
+    /// # Errors
+    /// If the connection fails, or the server is silent for `silence_max`.
+    pub fn send(&self, request: Request<String>, silence_max: Duration) -> io::Result<Received> {
+        let runtime = Builder::new_current_thread().enable_all().build()?;
+        let response = runtime.block_on(async {
+            let stream = timeout(CONNECT_TIME_MAX, self.connect()).await??;
+            let exchange = async {
+                let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
+                tokio::spawn(connection);
+                Ok(sender.send_request(self.complete(request)?).await?)
+            };
+            let response: Result<Response<Incoming>, Box<dyn Error>> =
+                timeout(silence_max, exchange).await?;
+            response.map_err(|error| with_cause(&*error))
+        })?;
+        let (head, body) = response.into_parts();
+        let (status, headers) = (head.status, head.headers);
+        Ok(Received { status, headers, body, unread: Bytes::new(), silence_max, runtime })
+    }
+
+    async fn connect(&self) -> io::Result<Box<dyn Stream>> {
+        let host = self.url.host().unwrap_or_default();
+        let port = self.url.port_u16().unwrap_or(if self.tls.is_some() { 443 } else { 80 });
+        let socket = TcpStream::connect((base::resolvable_host(host), port)).await?;
+        Ok(match &self.tls {
+            Some(tls) => Box::new(tls.connect(socket, host).await?),
+            None => Box::new(socket),
+        })
+    }
+
+    fn complete(&self, mut request: Request<String>) -> Result<Request<String>, Box<dyn Error>> {
+        let target = format!("{}{}", self.url.path().trim_end_matches('/'), request.uri());
+        *request.uri_mut() = target.parse()?;
+        let host = self.url.authority().map_or("", |authority| authority.as_str());
+        request.headers_mut().insert(header::HOST, host.parse()?);
+        if let Some(token) = &self.token {
+            let (name, value) = match request.headers().contains_key(header::AUTHORIZATION) {
+                true => ("x-quorate-token", token.clone()),
+                false => ("authorization", format!("Bearer {token}")),
+            };
+            request.headers_mut().insert(name, value.parse()?);
+        }
+        Ok(request)
+    }
+}
+
+impl Received {
+    /// The body as text, cut off after 64 MiB.
+    ///
+    /// # Errors
+    /// If the connection fails, or the body is not UTF-8.
+    pub fn text(self) -> io::Result<String> {
+        io::read_to_string(self.take(TEXT_SIZE_MAX))
+    }
+}
+
+impl Read for Received {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        while self.unread.is_empty() {
+            let frame = poll_fn(|cx| Pin::new(&mut self.body).poll_frame(cx));
+            let frame = self.runtime.block_on(async { timeout(self.silence_max, frame).await })?;
+            let Some(frame) = frame else { return Ok(0) };
+            self.unread = frame.map_err(|it| with_cause(&it))?.into_data().unwrap_or_default();
+        }
+        let part = self.unread.split_to(buffer.len().min(self.unread.len()));
+        buffer[..part.len()].copy_from_slice(&part);
+        Ok(part.len())
+    }
+}
+
+/// hyper's errors leave out their cause, such as the alert of a TLS server.
+fn with_cause(error: &dyn Error) -> io::Error {
+    io::Error::other(error.source().map_or(error.to_string(), |cause| format!("{error}: {cause}")))
+}
+
+const CONNECT_TIME_MAX: Duration = Duration::from_secs(10);
+const TEXT_SIZE_MAX: u64 = 64 << 20;

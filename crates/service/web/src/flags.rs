@@ -1,0 +1,133 @@
+//! The command line flags that protect a port, and those of the commands that call one.
+
+use crate::client::{Client, ClientError};
+use crate::tokens::{self, TokenError, Tokens};
+use crate::{Access, Speaks};
+use clap::Args;
+use std::ffi::OsString;
+use std::path::PathBuf;
+use std::sync::Arc;
+use tls::{ClientAuth, Format, Options, Store};
+
+/// The flags of a command that opens an HTTP port.
+#[derive(Clone, Debug, Default, Args)]
+pub struct PortFlags {
+    #[command(flatten)]
+    identity: Identity,
+    /// PEM file with CAs; HTTP clients need a certificate from one of them
+    #[arg(long, value_name = "FILE", requires = "tls_cert")]
+    tls_client_ca: Option<PathBuf>,
+    /// File with bearer tokens, one per line; HTTP requests need one of them
+    #[arg(long, value_name = "FILE")]
+    token_file: Option<PathBuf>,
+    /// Another name to accept in the Host and Origin headers; may be repeated
+    #[arg(long, value_name = "NAME")]
+    allow_host: Vec<String>,
+}
+
+/// The flags of a command that calls an HTTP port.
+#[derive(Clone, Debug, Default, Args)]
+pub struct ClientFlags {
+    /// PEM file with the CAs to trust for HTTPS [default: those of the system]
+    #[arg(long, value_name = "FILE")]
+    tls_ca: Option<PathBuf>,
+    #[command(flatten)]
+    identity: Identity,
+    /// File whose first token is sent with HTTP requests
+    #[arg(long, value_name = "FILE")]
+    token_file: Option<PathBuf>,
+}
+
+#[derive(Clone, Debug, Default, Args)]
+struct Identity {
+    /// PEM file with the certificate to present in HTTPS
+    #[arg(long, value_name = "FILE")]
+    tls_cert: Option<PathBuf>,
+    /// PEM file with its private key, if --tls-cert does not have it
+    #[arg(long, value_name = "FILE", requires = "tls_cert")]
+    tls_key: Option<PathBuf>,
+}
+
+/// Why a file that protects a port cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub enum ProtectionError {
+    /// One with certificates or a key.
+    #[error(transparent)]
+    Tls(#[from] tls::Error),
+    /// The one with tokens.
+    #[error(transparent)]
+    Tokens(#[from] TokenError),
+}
+
+impl PortFlags {
+    /// Reads the files. They are read again whenever they change.
+    ///
+    /// # Errors
+    /// If one cannot be used.
+    pub fn open(&self) -> Result<(Speaks, Access), ProtectionError> {
+        let access = Access {
+            tokens: self.token_file.as_deref().map(Tokens::open).transpose()?,
+            hosts: self.allow_host.clone(),
+            hosts_setting: "--allow-host",
+            ..Access::default()
+        };
+        let key_store @ Some(_) = self.identity.store() else { return Ok((Speaks::Plain, access)) };
+        let trust_store = self.tls_client_ca.as_ref().map(pem);
+        let client_auth = if trust_store.is_some() { ClientAuth::Need } else { ClientAuth::None };
+        let options =
+            Options { key_store, trust_store, client_auth, reload: true, ..Options::default() };
+        Ok((Speaks::Tls(Arc::new(tls::Server::open(options)?)), access))
+    }
+}
+
+impl ClientFlags {
+    /// A client of the port at this URL. The flags override the stores of `tls`.
+    ///
+    /// # Errors
+    /// If the URL is none, or a file cannot be used.
+    pub fn client(&self, url: &str, tls: Option<Options>) -> Result<Client, ClientError> {
+        let tokens = self.token_file.as_deref().map(tokens::at_least_one).transpose()?;
+        let has_tls_flags = self.tls_ca.is_some() || self.identity.tls_cert.is_some();
+        let url = match url.split_once("://") {
+            Some((scheme, _)) if has_tls_flags && !scheme.eq_ignore_ascii_case("https") => {
+                return Err(ClientError::Url(url.to_owned(), "the --tls flags need https://"));
+            }
+            Some(_) => url.to_owned(),
+            None => format!("{}://{url}", if has_tls_flags { "https" } else { "http" }),
+        };
+        let tls = tls.unwrap_or_default();
+        let tls = Options {
+            key_store: self.identity.store().or(tls.key_store),
+            trust_store: self.tls_ca.as_ref().map(pem).or(tls.trust_store).or_else(system_cas),
+            ..tls
+        };
+        Client::new(&url, tls, tokens.and_then(|tokens| tokens.into_iter().next()))
+    }
+}
+
+impl Identity {
+    fn store(&self) -> Option<Store> {
+        let mut files = OsString::from(self.tls_cert.as_ref()?);
+        if let Some(key) = &self.tls_key {
+            files.extend([",".as_ref(), key.as_os_str()]);
+        }
+        Some(pem(files))
+    }
+}
+
+fn pem(path: impl Into<PathBuf>) -> Store {
+    Store { format: Some(Format::Pem), ..Store::at(path) }
+}
+
+fn system_cas() -> Option<Store> {
+    let usual = SYSTEM_CAS.into_iter().map(PathBuf::from).find(|path| path.exists());
+    std::env::var_os("SSL_CERT_FILE").map(PathBuf::from).or(usual).map(pem)
+}
+
+/// Where Debian, Red Hat, SUSE and Alpine keep them.
+const SYSTEM_CAS: [&str; 4] = [
+    "/etc/ssl/certs/ca-certificates.crt",
+    "/etc/pki/tls/certs/ca-bundle.crt",
+    "/etc/ssl/ca-bundle.pem",
+    "/etc/ssl/cert.pem",
+];

@@ -1,0 +1,132 @@
+//! Bearer tokens from a file, which may change while the port is open.
+
+use sha2::{Digest, Sha256};
+use std::collections::BTreeSet;
+use std::fs::File;
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+/// The tokens of a file: one on each line, apart from empty lines and those that begin with `#`.
+#[derive(Debug)]
+pub struct Tokens {
+    path: PathBuf,
+    state: Mutex<State>,
+}
+
+#[derive(Debug)]
+struct State {
+    /// Only digests are compared, so the time of a comparison tells nothing about a token.
+    digests: BTreeSet<[u8; 32]>,
+    read_at: Instant,
+    is_failing: bool,
+}
+
+/// Why a token file cannot be used. The text has no token.
+#[derive(Debug, thiserror::Error)]
+#[error("the token file {}: {cause}", path.display())]
+pub struct TokenError {
+    path: PathBuf,
+    cause: io::Error,
+}
+
+impl Tokens {
+    /// Reads the file.
+    ///
+    /// # Errors
+    /// If it cannot be read, or has no token.
+    pub fn open(path: &Path) -> Result<Arc<Tokens>, TokenError> {
+        let digests = digests(&at_least_one(path)?);
+        let state = Mutex::new(State { digests, read_at: Instant::now(), is_failing: false });
+        Ok(Arc::new(Tokens { path: path.to_owned(), state }))
+    }
+
+    pub(crate) fn accepts(&self, token: &str) -> bool {
+        let digest: [u8; 32] = Sha256::digest(token).into();
+        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        if state.read_at.elapsed() >= RELOAD_AFTER {
+            state.reload(&self.path);
+        }
+        state.digests.contains(&digest)
+    }
+}
+
+impl State {
+    /// An empty file revokes all tokens. One that cannot be read changes nothing.
+    fn reload(&mut self, path: &Path) {
+        let read = read(path).map(|tokens| digests(&tokens));
+        let was_failing = std::mem::replace(&mut self.is_failing, read.is_err());
+        self.read_at = Instant::now();
+        match read {
+            Ok(digests) if digests != self.digests => {
+                tracing::info!(file = %path.display(), count = digests.len(), "tokens reloaded");
+                self.digests = digests;
+            }
+            Err(error) if !was_failing => tracing::error!("{error}; the old tokens stay valid"),
+            Ok(_) | Err(_) => {}
+        }
+    }
+}
+
+/// The tokens of a file that must have some.
+pub(crate) fn at_least_one(path: &Path) -> Result<Vec<String>, TokenError> {
+    let none = || TokenError { path: path.to_owned(), cause: io::Error::other("it has no token") };
+    Some(read(path)?).filter(|tokens| !tokens.is_empty()).ok_or_else(none)
+}
+
+fn read(path: &Path) -> Result<Vec<String>, TokenError> {
+    let tokens = || {
+        let mut text = String::new();
+        File::open(path)?.take(FILE_SIZE_MAX + 1).read_to_string(&mut text)?;
+        if text.len() as u64 > FILE_SIZE_MAX {
+            return Err(io::Error::other(format!("it is longer than {FILE_SIZE_MAX} bytes")));
+        }
+        let lines = text.trim_start_matches('\u{feff}').lines().map(str::trim).zip(1..);
+        let lines = lines.filter(|(line, _)| !line.is_empty() && !line.starts_with('#'));
+        let token = |(line, number): (&str, u32)| match line.bytes().all(|it| it.is_ascii_graphic())
+        {
+            true => Ok(line.to_owned()),
+            false => {
+                Err(io::Error::other(format!("line {number}: a token is ASCII without spaces")))
+            }
+        };
+        lines.map(token).collect()
+    };
+    tokens().map_err(|cause| TokenError { path: path.to_owned(), cause })
+}
+
+fn digests(tokens: &[String]) -> BTreeSet<[u8; 32]> {
+    tokens.iter().map(|token| Sha256::digest(token).into()).collect()
+}
+
+/// A request reads the file again if it was last read this long ago.
+const RELOAD_AFTER: Duration = Duration::from_secs(1);
+/// Room for ten thousand tokens.
+const FILE_SIZE_MAX: u64 = 1 << 20;
+
+#[cfg(test)]
+mod tests {
+    use super::Tokens;
+    use std::fs;
+
+    #[test]
+    fn a_changed_file_counts_and_a_bad_one_does_not() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("tokens");
+        fs::write(&path, "old").unwrap();
+        let tokens = Tokens::open(&path).unwrap();
+        for (text, expected) in [
+            (Some("old\nnew"), [true, true]),
+            (Some("new\n"), [false, true]),
+            (Some("old # comment"), [false, true]),
+            (None, [false, true]),
+            (Some(""), [false, false]),
+        ] {
+            text.map_or_else(|| fs::remove_file(&path), |text| fs::write(&path, text)).unwrap();
+            tokens.state.lock().unwrap().reload(&path);
+            assert_eq!(["old", "new"].map(|token| tokens.accepts(token)), expected, "{text:?}");
+        }
+        assert!(Tokens::open(&path).unwrap_err().to_string().ends_with("it has no token"));
+    }
+}

@@ -1,0 +1,29 @@
+//! `quorate serve --check`: reads every file that a start reads, apart from the data, and prints
+//! the settings. It opens no port, takes no lock and writes nothing, so the server may be running.
+
+use crate::serve::{BAD_CONFIG, fail};
+use config::{Effective, Loaded};
+use std::io::{self, Write};
+use std::process::ExitCode;
+
+pub(crate) fn run(loaded: &Loaded) -> ExitCode {
+    // The verdict counts even if the reader of the list has ended.
+    let _ = print(&loaded.effective);
+    loaded.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
+    let of_server = server::check(&loaded.config).into_iter();
+    let of_server = of_server.map(|error| (error.exit_code(), error.to_string()));
+    let of_http = admin::check(&loaded.config).into_iter();
+    let errors = of_server.chain(of_http.map(|error| (BAD_CONFIG, error.to_string())));
+    let codes: Vec<ExitCode> = errors.map(|(code, text)| fail(code, &text)).collect();
+    codes.first().copied().unwrap_or_else(|| {
+        tracing::info!("the configuration is valid");
+        ExitCode::SUCCESS
+    })
+}
+
+fn print(settings: &[Effective]) -> io::Result<()> {
+    let mut out = io::stdout().lock();
+    settings.iter().try_for_each(|Effective { name, value, source }| {
+        writeln!(out, "{:<55}  # {source}", format!("{name}={value}"))
+    })
+}
