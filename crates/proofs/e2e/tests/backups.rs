@@ -2,6 +2,9 @@
 
 use crate::admin::ask;
 use anyhow::{Context, Result, ensure};
+use e2e::ensemble::Ensemble;
+use e2e::faults;
+use e2e::operator::wait_until;
 use e2e::play::Client;
 use e2e::program::Hello;
 use e2e::servers::{Config, Kind, Server, ours, reference};
@@ -139,6 +142,77 @@ fn backups_of_ours_start_zookeeper() -> Result<()> {
 #[ignore = "needs ZooKeeper"]
 fn backups_of_zookeeper_start_ours() -> Result<()> {
     goes_from_to(reference(), Kind::QUORATE)
+}
+
+/// Backs up the files of a running member: as they are, and at a zxid and a time before its latest
+/// snapshots.
+fn comes_from_a_journal(kind: &Kind) -> Result<()> {
+    let mut config = faults::config_of(kind);
+    config.lines.push("snapCount=10".to_owned());
+    let mut ensemble = Ensemble::new(&[kind.clone(), kind.clone(), kind.clone()], config)?;
+    ensemble.start_all()?;
+    let (address, dir) = (ensemble.address(1), tempfile::tempdir()?);
+    play(address, FIRST)?;
+    let before = see(address)?;
+    let last = before.values().map(|node| node.stat.mzxid.max(node.stat.pzxid)).max();
+    let (zxid, time) = (format!("{:#x}", last.context("there are nodes")?), jiff::Timestamp::now());
+    play(address, &(LATER.to_owned() + &"set /app again\n".repeat(30)))?;
+    let data = ensemble.data_directory(1);
+    let backup = |name: &str, at: &[&str]| {
+        let (data, file) = (data.to_string_lossy(), dir.path().join(name));
+        run("backup", &[&["--from-data", &data, &file.to_string_lossy()], at].concat(), "")?;
+        anyhow::Ok(file)
+    };
+    starts_from(&backup("zxid", &["--at", &zxid])?, Kind::QUORATE, &before)?;
+    starts_from(&backup("time", &["--at", &time.to_string()])?, Kind::QUORATE, &before)?;
+    for at in ["0x7fffffff00000000", "2001-01-01T00:00:00Z"] {
+        let refusal = backup("never", &["--at", at]).err().context(at)?.to_string();
+        ensure!(refusal.contains("do not lead to that moment"), "{refusal}");
+    }
+    // A follower may answer before its own disk has the entry.
+    let (latest, mut attempts) = (see(address)?, 0..);
+    wait_until("the backup has the last write", || {
+        let file = backup(&format!("{:?}", attempts.next()), &[])?;
+        Ok(starts_from(&file, Kind::QUORATE, &latest).is_ok())
+    })
+}
+
+#[test]
+fn the_files_of_raft_give_a_backup() -> Result<()> {
+    comes_from_a_journal(&Kind::RAFT)
+}
+
+#[test]
+fn the_files_of_paxos_give_a_backup() -> Result<()> {
+    comes_from_a_journal(&Kind::PAXOS)
+}
+
+#[test]
+fn the_files_of_totem_give_a_backup() -> Result<()> {
+    comes_from_a_journal(&Kind::TOTEM)
+}
+
+#[test]
+fn a_backup_goes_through_a_pipe() -> Result<()> {
+    let start = || Server::start(Kind::QUORATE, config(&[]));
+    let (from, to, scratch) = (start()?, start()?, tempfile::tempdir()?);
+    play(from.address(), FIRST)?;
+    let command = |name, server: &Server| -> Result<_> {
+        let mut command = ours(name)?;
+        command
+            .args(["-", "--server", &server.address().to_string()])
+            .env("TMPDIR", scratch.path());
+        Ok(command)
+    };
+    let mut backup = command("backup", &from)?.stdout(Stdio::piped()).spawn()?;
+    let mut restore = command("restore", &to)?;
+    restore.args(["--path", "/app", "--yes"]).stdin(backup.stdout.take().context("a pipe")?);
+    ensure!(restore.status()?.success() && backup.wait()?.success());
+    ensure!(see(to.address())?.contains_key("/app/queue-0000000003"));
+    let full = std::fs::File::options().write(true).open("/dev/full")?;
+    ensure!(command("backup", &from)?.stdout(full).status()?.code() == Some(1));
+    ensure!(std::fs::read_dir(scratch.path())?.count() == 0, "a copy of the data was left");
+    Ok(())
 }
 
 fn with_admin_server(kind: Kind) -> Result<(Server, SocketAddr)> {

@@ -3,13 +3,27 @@
 //! With it a recovery, which repairs what a crash has left, can run over data that must not change.
 //! It reads what was there before, and cannot read back what it wrote itself.
 
+use base::Zxid;
 use std::io;
-use std::path::Path;
-use storage::{Disk, DiskFile, Entry};
+use std::path::{Path, PathBuf};
+use storage::{Dirs, Disk, DiskFile, Entry, Error, list_snapshots};
 
-/// A view of a disk.
+/// A view of a disk, and the files that it does not list.
 #[derive(Clone, Debug)]
-pub(super) struct Frozen<D>(pub(super) D);
+pub(super) struct Frozen<D>(D, Vec<PathBuf>);
+
+impl<D: Disk> Frozen<D> {
+    pub(super) fn new(disk: &D) -> Frozen<D> {
+        Frozen(disk.clone(), Vec::new())
+    }
+
+    /// A view without the snapshots after `zxid`.
+    pub(super) fn until(disk: &D, dirs: &Dirs, zxid: Zxid) -> Result<Frozen<D>, Error> {
+        let later =
+            list_snapshots(disk, &dirs.snapshots())?.into_iter().filter(|it| it.zxid > zxid);
+        Ok(Frozen(disk.clone(), later.map(|snapshot| snapshot.path).collect()))
+    }
+}
 
 /// A file of the disk; `None` for a file that was only reported as created.
 #[derive(Debug)]
@@ -19,7 +33,9 @@ impl<D: Disk> Disk for Frozen<D> {
     type File = FrozenFile<D::File>;
 
     fn list(&self, dir: &Path) -> io::Result<Vec<Entry>> {
-        self.0.list(dir)
+        let mut entries = self.0.list(dir)?;
+        entries.retain(|entry| !self.1.contains(&dir.join(&entry.name)));
+        Ok(entries)
     }
 
     fn exists(&self, path: &Path) -> io::Result<bool> {

@@ -16,6 +16,7 @@
 //! after a crash at any point either the old or the new data counts, complete, and never both.
 
 mod frozen;
+mod history;
 mod note;
 mod rescue;
 mod source;
@@ -27,6 +28,7 @@ mod testing;
 #[cfg(test)]
 mod tests;
 
+pub use history::History;
 pub use note::EngineDirs;
 pub use rescue::Survivor;
 pub use source::{End, Standing};
@@ -141,6 +143,12 @@ pub enum MigrateError {
          take the data of another one with --from-data", .0.display()
     )]
     Lost(PathBuf),
+    /// The member has no journal, or has lost its data and has not caught up yet.
+    #[error(
+        "{}: the journal is missing, or its member has not caught up yet: name the dataLogDir, or \
+         take another member's data", .0.display()
+    )]
+    Incomplete(PathBuf),
     /// The tree of another member was only partly installed when the server stopped.
     #[error(
         "{}: a state that came from a leader is not wholly in place: start the server, let it join \

@@ -4,12 +4,13 @@ use super::frozen::Frozen;
 use super::note::has_data;
 use super::{EngineDirs, MigrateError, Migration};
 use base::Zxid;
-use broadcast::{EngineKind, Order};
+use broadcast::{EngineKind, Item, Order};
 use node::{
     RecentLimits, RecoveredMember, RecoveredSlots, StoppedLog, recover_member, recover_slots,
     shown, stopped_log,
 };
 use std::fmt;
+use std::sync::Arc;
 use storage::journal::{Identity, read_journal};
 use storage::{Dirs, Disk, Outcome, has_unfinished_install};
 use tree::Tree;
@@ -141,7 +142,7 @@ impl Migration {
         if has_unfinished_install(disk, dirs)? {
             return Err(MigrateError::HalfInstalled(dirs.snapshots()));
         }
-        let (disk, none) = (Frozen(disk.clone()), RecentLimits::NONE);
+        let (disk, none) = (Frozen::new(disk), RecentLimits::NONE);
         let (options, snapshot) = (self.recovery, self.snapshot);
         let found =
             recover_member(&disk, dirs, options, self.with_digest(), snapshot, none, &mut || {})?;
@@ -171,25 +172,14 @@ impl Migration {
         }
         let journal = (identity, self.journal);
         let (options, snapshot) = (self.recovery, self.snapshot);
-        let disk = Frozen(disk.clone());
+        let disk = Frozen::new(disk);
         let found =
             recover_slots(&disk, dirs, options, self.with_digest(), snapshot, journal, &mut || {})?;
         let RecoveredSlots { mut tree, log, .. } = found;
         let (term, index) = rules.end(identity.member, &self.initial, &log)?;
         let items = rules.items(identity.member, &self.initial, &log)?;
-        if order == Order::Requests {
-            let damaged = |at| MigrateError::Slot { dir: dir.clone(), at };
-            keeper::replay(&self.keeper, &mut tree, items).map_err(damaged)?;
-            return Ok((tree, End::Entry { term, index }, log.is_lost));
-        }
-        for (at, item) in items {
-            let damaged = || MigrateError::Slot { dir: dir.clone(), at };
-            let txn = TxnRecord::decode(&item).map_err(|_| damaged())?;
-            if Zxid(txn.header.zxid) != at {
-                return Err(damaged());
-            }
-            tree.apply(&txn, &mut |_| {});
-        }
+        apply_items(&mut tree, order, &self.keeper, items)
+            .map_err(|at| MigrateError::Slot { dir, at })?;
         Ok((tree, End::Entry { term, index }, log.is_lost))
     }
 
@@ -202,6 +192,23 @@ impl Migration {
     pub(super) fn identity(&self) -> Identity {
         Identity { cluster: self.cluster, member: self.me }
     }
+}
+
+/// Applies a journal's entries to a tree. The error is the position of a damaged one.
+pub(super) fn apply_items(
+    tree: &mut Tree,
+    order: Order,
+    keeper: &Arc<keeper::Config>,
+    items: Vec<(Zxid, Item)>,
+) -> Result<(), Zxid> {
+    if order == Order::Requests {
+        return keeper::replay(keeper, tree, items);
+    }
+    for (at, item) in items {
+        let txn = TxnRecord::decode(&item).ok().filter(|txn| Zxid(txn.header.zxid) == at);
+        tree.apply(&txn.ok_or(at)?, &mut |_| {});
+    }
+    Ok(())
 }
 
 fn no_data(dirs: &Dirs, engine: EngineKind) -> MigrateError {

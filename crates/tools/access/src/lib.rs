@@ -50,14 +50,22 @@ impl Access {
         self.timeout.clamp(Duration::from_secs(1), TIMEOUT_MAX)
     }
 
+    /// What the file of `--client-configuration` sets.
+    ///
+    /// # Errors
+    /// If it cannot be read.
+    pub fn properties(&self) -> Result<Option<Properties>> {
+        Ok(self.client_configuration.as_deref().map(Properties::read).transpose()?)
+    }
+
     /// The settings of a client for these servers.
     ///
     /// # Errors
     /// If a file cannot be read, or has something else.
     pub fn builder(&self, servers: &str) -> Result<Builder> {
         let mut builder = Client::builder(servers).session_timeout(self.timeout());
-        if let Some(path) = &self.client_configuration {
-            builder = builder.properties(&Properties::read(path)?);
+        if let Some(properties) = self.properties()? {
+            builder = builder.properties(&properties);
         }
         for (scheme, credentials) in self.identities()? {
             builder = builder.auth(&scheme, credentials);

@@ -5,56 +5,43 @@
 
 use crate::progress::Progress;
 use crate::snapshot::{State, load};
-use anyhow::{Context, Result, anyhow, bail, ensure};
+use anyhow::{Result, anyhow, bail, ensure};
 use base::Zxid;
 use std::fs::File;
 use std::io::{Read, Write};
 use std::path::Path;
 use std::thread;
 use std::time::Duration;
-use ureq::http::{Response, StatusCode};
-use ureq::{Agent, Body};
+use web::http::{Request, StatusCode};
+use web::{Client, Received};
 
 /// How many snapshots are asked for until one holds the state after one transaction.
 const TRIES: u32 = 5;
 /// The pause before the next: servers allow one in 0.3 s.
 const PAUSE: Duration = Duration::from_millis(500);
-/// How long a server may take to accept, and how long to write its snapshot.
-const CONNECT_TIME_MAX: Duration = Duration::from_secs(10);
+/// How long a server may take to write its snapshot.
 const SNAPSHOT_TIME_MAX: Duration = Duration::from_secs(3600);
 /// The proof of identity if none is given: the address, which is enough if the root is open.
 const IDENTITY_DEFAULT: &str = "ip";
 
-/// Takes snapshots until one is exact, or gives the last one. `url` is that of the admin server,
-/// such as `http://host:8080`; `dir` holds the file meanwhile.
+/// Takes snapshots until one is exact, or gives the last one. `dir` holds the file meanwhile.
 ///
 /// # Errors
 /// Why there is none, and what to do.
-pub(crate) fn read(url: &str, identity: Option<&str>, dir: &Path) -> Result<State> {
-    ensure!(
-        url.starts_with("http://"),
-        "{url}: expected http://HOST:PORT, the address of an admin server"
-    );
-    let url = format!("{}/commands/snapshot?streaming=true", url.trim_end_matches('/'));
-    let agent: Agent = Agent::config_builder()
-        .http_status_as_error(false)
-        .proxy(None)
-        .timeout_connect(Some(CONNECT_TIME_MAX))
-        .timeout_recv_response(Some(SNAPSHOT_TIME_MAX))
-        .build()
-        .into();
+pub(crate) fn read(client: &Client, identity: Option<&str>, dir: &Path) -> Result<State> {
     let file = dir.join("received");
     let mut taken = None;
     for attempt in 0..TRIES {
         if attempt > 0 {
             thread::sleep(PAUSE);
         }
-        let request = agent.get(&url).header("Authorization", identity.unwrap_or(IDENTITY_DEFAULT));
-        let response = request.call().with_context(|| url.clone())?;
-        if response.status() == StatusCode::TOO_MANY_REQUESTS {
+        let request = Request::get("/commands/snapshot?streaming=true")
+            .header("Authorization", identity.unwrap_or(IDENTITY_DEFAULT));
+        let response = client.send(request.body(String::new())?, SNAPSHOT_TIME_MAX)?;
+        if response.status == StatusCode::TOO_MANY_REQUESTS {
             continue;
         }
-        let begun = receive(response, &file).with_context(|| url.clone())?;
+        let begun = receive(response, &file)?;
         let state = load(&file, begun)?;
         let is_exact = state.is_exact;
         taken = Some(state);
@@ -62,22 +49,21 @@ pub(crate) fn read(url: &str, identity: Option<&str>, dir: &Path) -> Result<Stat
             break;
         }
     }
-    taken.ok_or_else(|| anyhow!("{url}: others take snapshots all the time: try again later"))
+    taken.ok_or_else(|| anyhow!("others take snapshots all the time: try again later"))
 }
 
 /// Writes the body to a file, and returns the last transaction before the snapshot.
-fn receive(response: Response<Body>, path: &Path) -> Result<Option<Zxid>> {
-    let status = response.status();
-    let header = |name: &str| response.headers().get(name)?.to_str().ok().map(str::to_owned);
+fn receive(response: Received, path: &Path) -> Result<Option<Zxid>> {
+    let status = response.status;
+    let header = |name: &str| response.headers.get(name)?.to_str().ok().map(str::to_owned);
     let begun = header("last_zxid").and_then(|text| parse_zxid(&text));
     let size = header("snapshot_size").and_then(|text| text.parse::<u64>().ok());
-    let mut body = response.into_body();
-    if status != StatusCode::OK || body.mime_type() == Some("application/json") {
-        let text = body.read_to_string().unwrap_or_default();
-        bail!(refusal(status, &text));
+    let is_json = header("content-type").is_some_and(|kind| kind.starts_with("application/json"));
+    if status != StatusCode::OK || is_json {
+        bail!(refusal(status, &response.text().unwrap_or_default()));
     }
     let progress = Progress::new("receiving", size.unwrap_or(0));
-    let (mut file, mut reader) = (File::create(path)?, body.into_reader());
+    let (mut file, mut reader) = (File::create(path)?, response);
     let (mut chunk, mut received) = (vec![0; CHUNK_SIZE], 0);
     loop {
         match reader.read(&mut chunk)? {
@@ -101,6 +87,8 @@ fn refusal(status: StatusCode, body: &str) -> String {
     let said = serde_json::from_str::<serde_json::Value>(body).ok();
     let said = said.as_ref().and_then(|json| json.get("error")?.as_str()).unwrap_or_default();
     let advice = match status {
+        StatusCode::UNAUTHORIZED if body.contains("token") => "give a valid token in --token-file",
+        StatusCode::FORBIDDEN if body.contains("Host header") => body.trim_end(),
         StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => {
             "give the identity of an administrator of / in --auth-file"
         }
@@ -126,7 +114,7 @@ const CHUNK_SIZE: usize = 256 << 10;
 #[cfg(test)]
 mod tests {
     use super::refusal;
-    use ureq::http::StatusCode;
+    use web::http::StatusCode;
 
     #[test]
     fn a_refusal_says_what_to_do() {

@@ -1,11 +1,12 @@
 //! The command `backup`: chooses where the state comes from, and writes it.
 
 use crate::moment::Moment;
-use crate::snapshot::{State, Target, Written};
+use crate::snapshot::{State, Target, Written, count};
 use crate::{admin, built, directory, live, subtree};
 use access::Access;
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use clap::{ArgGroup, Args};
+use std::io::{self, IsTerminal, Write, stdout};
 use std::path::PathBuf;
 
 /// Write the state of an ensemble to a file, from which any server starts.
@@ -18,10 +19,11 @@ use std::path::PathBuf;
     after_help = AFTER_HELP
 )]
 pub struct Backup {
-    /// The new file; .gz or .snappy compresses it. In a directory it is named after its zxid
-    #[arg(value_name = "FILE | DIR")]
+    /// The new file; .gz or .snappy compresses it. In a directory it is named after its zxid. `-`
+    /// is stdout
+    #[arg(value_name = "FILE | DIR | -")]
     file: PathBuf,
-    /// A server's admin server, such as http://host:8080
+    /// A server's admin server, such as http://host:8080 or https://host:8080
     #[arg(long, value_name = "URL", group = "source")]
     admin: Option<String>,
     /// The ensemble, as host:port,.../chroot. With --admin: if that one has no snapshot
@@ -41,6 +43,8 @@ pub struct Backup {
     path: String,
     #[command(flatten)]
     access: Access,
+    #[command(flatten)]
+    credentials: web::ClientFlags,
 }
 
 const AFTER_HELP: &str = "\
@@ -50,7 +54,13 @@ ephemeral nodes, and containers and nodes with a time to live become ordinary on
 `quorate restore` brings a backup back. Exit codes: 0 done, 1 failure, 2 usage";
 
 pub(crate) fn run(arguments: &Backup) -> Result<()> {
-    let target = Target::new(&arguments.file)?;
+    let is_piped = arguments.file.as_os_str() == "-";
+    ensure!(
+        !is_piped || !stdout().is_terminal(),
+        "stdout is a terminal: redirect it, or name a file"
+    );
+    let target =
+        Target::new(&if is_piped { std::env::temp_dir() } else { arguments.file.clone() })?;
     let state = arguments.state(&target)?;
     if !state.is_exact {
         eprintln!(
@@ -60,6 +70,14 @@ pub(crate) fn run(arguments: &Backup) -> Result<()> {
         );
     }
     let zxid = state.zxid;
+    if is_piped {
+        let mut file = target.write_unnamed(&state)?;
+        let size =
+            io::copy(&mut file, &mut stdout()).and_then(|size| stdout().flush().map(|()| size));
+        let (nodes, size) = (count(&state.tree), size.context("stdout")?);
+        eprintln!("quorate: {nodes} nodes, {size} bytes, the state after {zxid}");
+        return Ok(());
+    }
     let Written { path, nodes, size, was_there } = target.write(&state)?;
     let there = if was_there { ", unchanged since an earlier backup" } else { "" };
     println!("{}: {nodes} nodes, {size} bytes, the state after {zxid}{there}", path.display());
@@ -87,7 +105,9 @@ impl Backup {
     fn by_admin(&self, url: &str, target: &Target) -> Result<State> {
         let identity = self.access.identities()?.into_iter().next();
         let identity = identity.map(|(scheme, credentials)| format!("{scheme} {credentials}"));
-        admin::read(url, identity.as_deref(), target.workshop())
+        let tls = self.access.properties()?.and_then(|properties| properties.tls);
+        let client = self.credentials.client(url, tls)?;
+        admin::read(&client, identity.as_deref(), target.workshop()).context(url.to_owned())
     }
 
     fn by_client(&self, servers: &str) -> Result<State> {

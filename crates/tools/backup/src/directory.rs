@@ -10,11 +10,13 @@ use crate::snapshot::{State, TREE, load};
 use anyhow::{Result, anyhow, bail, ensure};
 use base::{WallTime, Zxid};
 use jute::{Decode, Reader};
+use migration::{EngineDirs, History};
 use node::EngineKind;
 use node::{RecentLimits, RecoverError};
 use std::fs::File;
 use std::os::unix::fs::FileExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use storage::journal::list_segments;
 use storage::{
     Dirs, Error, LogReader, ReadOptions, RecoveryOptions, RestoreError, Tail, last_logged,
     list_logs, list_snapshots,
@@ -31,8 +33,12 @@ const READ: ReadOptions =
 /// # Errors
 /// If its snapshots and logs do not lead there, or are damaged.
 pub(crate) fn read(data: &Path, log: Option<&Path>, moment: Option<Moment>) -> Result<State> {
-    let dirs = dirs(data, log)?;
     let disk = ReadOnly::new(Progress::new("bytes read", 0));
+    let (engine, dirs) = locate(&disk, data, log)?;
+    if engine != EngineKind::Zab {
+        let recovery = RecoveryOptions { read: READ, ..RecoveryOptions::default() };
+        return of_journal(&History { disk: &disk, dirs, engine, tree: TREE, recovery }, moment);
+    }
     let (snapshots, logs) = (dirs.snapshots(), dirs.logs());
     let at = match moment {
         Some(Moment::After(zxid)) => zxid,
@@ -49,6 +55,22 @@ pub(crate) fn read(data: &Path, log: Option<&Path>, moment: Option<Moment>) -> R
         }
     };
     replay(&disk, &dirs, at)
+}
+
+fn of_journal(history: &History<'_, ReadOnly>, moment: Option<Moment>) -> Result<State> {
+    let read = || match moment {
+        None => history.latest().map(Some),
+        Some(Moment::After(zxid)) => history.after(zxid),
+        Some(Moment::At(time)) => history.at(time),
+    };
+    // A running server appends to the journal and purges files, which can look like damage.
+    let tree = (1..JOURNAL_READS_MAX).find_map(|_| read().ok()).map_or_else(read, Ok)?;
+    let logs = history.dirs.logs();
+    let tree = tree.ok_or_else(|| {
+        anyhow!("{}: the snapshots and the journal do not lead to that moment", logs.display())
+    })?;
+    let (zxid, is_exact) = (tree.last_zxid(), tree.digest_mismatches() == 0);
+    Ok(State { tree, zxid, is_exact, partial: None })
 }
 
 /// Brings a tree to the state after exactly that transaction.
@@ -125,29 +147,34 @@ fn first_time(path: &Path) -> Option<WallTime> {
 /// Where the payload of the first record begins: behind its checksum and length.
 const FIRST_RECORD: usize = SnapshotHeader::SIZE + 12;
 
-/// The directories without `version-2`, with which they may be named as well.
-fn dirs(data: &Path, log: Option<&Path>) -> Result<Dirs> {
-    let without = |dir: &Path| -> Result<_> {
-        if dir.join(VERSION_DIR).is_dir() {
-            return Ok(dir.to_owned());
+/// The engine whose data is in force, and its directories. The operator may also name an engine's
+/// own directory, or `version-2`.
+fn locate(disk: &ReadOnly, data: &Path, log: Option<&Path>) -> Result<(EngineKind, Dirs)> {
+    let root = |dir: &Path| -> Result<PathBuf> {
+        let mut root = std::path::absolute(dir)?;
+        if root.ends_with(VERSION_DIR) && !root.join(VERSION_DIR).is_dir() {
+            root.pop();
         }
-        if dir.file_name().is_some_and(|name| name == VERSION_DIR) && dir.is_dir() {
-            return Ok(dir.join(".."));
-        }
-        let mut others = EngineKind::ALL.into_iter().filter(|engine| *engine != EngineKind::Zab);
-        if let Some(engine) = others.find(|engine| dir.join(engine.capabilities().folder).is_dir())
-        {
-            bail!(
-                "{}: the data of a member with engine={}, whose journal is not read here: use \
-                 --admin or --server while it runs",
-                dir.display(),
-                engine.name()
-            );
-        }
-        bail!("{}: no data directory: there is no {VERSION_DIR} in it", dir.display())
+        let folders = EngineKind::ALL.map(|engine| engine.capabilities().folder);
+        let has_data = folders.iter().any(|folder| root.join(folder).join(VERSION_DIR).is_dir());
+        ensure!(has_data, "{}: no data directory: there is no {VERSION_DIR} in it", dir.display());
+        Ok(root)
     };
-    let data = without(data)?;
-    Ok(Dirs { log: log.map_or(Ok(data.clone()), without)?, data })
+    let data = root(data)?;
+    let all = EngineDirs { member: Dirs { log: log.map_or(Ok(data.clone()), root)?, data } };
+    let engine = all.in_force(disk)?.unwrap_or(EngineKind::Zab);
+    let dirs = all.of(engine);
+    if engine != EngineKind::Zab || list_segments(disk, &dirs.logs())?.is_empty() {
+        return Ok((engine, dirs));
+    }
+    let named = EngineKind::ALL.into_iter().find(|it| dirs.data.ends_with(it.name()));
+    match named.filter(|engine| *engine != EngineKind::Zab) {
+        Some(engine) => Ok((engine, dirs)),
+        None => {
+            bail!("{}: a journal of an unknown engine: name the dataDir", dirs.logs().display())
+        }
+    }
 }
 
 const VERSION_DIR: &str = "version-2";
+const JOURNAL_READS_MAX: u32 = 5;

@@ -12,7 +12,7 @@ use access::Access;
 use anyhow::{Result, bail, ensure};
 use clap::{ArgGroup, Args};
 use quorate_client::Client;
-use std::io::Write;
+use std::io::{IsTerminal, Write, stdin};
 use std::path::PathBuf;
 use tree::Partial;
 
@@ -23,7 +23,7 @@ use tree::Partial;
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("target").required(true), after_help = AFTER_HELP)]
 pub struct Restore {
-    /// A backup, or any snapshot of a server
+    /// A backup, or any snapshot of a server. `-` is stdin
     #[arg(value_name = "FILE")]
     file: PathBuf,
     /// The empty dataDir of a new server
@@ -61,7 +61,8 @@ Exit codes: 0 done, 1 failure, 2 usage";
 const ROUNDS_MAX: u32 = 10;
 
 pub(crate) fn run(arguments: &Restore) -> Result<()> {
-    let state = load(&arguments.file, None)?;
+    let is_piped = arguments.file.as_os_str() == "-";
+    let state = if is_piped { load_stdin()? } else { load(&arguments.file, None)? };
     if let Some(partial) = &state.partial {
         check_partial(partial, arguments)?;
     }
@@ -90,6 +91,13 @@ pub(crate) fn run(arguments: &Restore) -> Result<()> {
         writeln!(out, "{}; nothing was changed: --yes does it", sums(&plan))?;
         Ok(())
     })
+}
+
+fn load_stdin() -> Result<State> {
+    ensure!(!stdin().is_terminal(), "stdin is a terminal: redirect it, or name a file");
+    let mut copy = tempfile::NamedTempFile::with_prefix("quorate-stdin-")?;
+    std::io::copy(&mut stdin(), &mut copy)?;
+    load(copy.path(), None)
 }
 
 /// Refuses to take a partial backup for more than it holds.

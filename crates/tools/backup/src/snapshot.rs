@@ -157,10 +157,7 @@ impl Target {
     /// # Errors
     /// If the disk fails, or what is read back is something else.
     pub(crate) fn write(self, state: &State) -> Result<Written> {
-        let compression = self.name.as_deref().map_or(Compression::None, compression_by_name);
-        let unnamed = write(state, self.workshop(), compression)?;
-        let check = load(&unnamed, Some(state.zxid))?;
-        ensure!(is_same(state, &check), "{}: differs when read back", unnamed.display());
+        let unnamed = self.write_and_verify(state)?;
         let path = match &self.name {
             Some(name) => name.clone(),
             None => self.dir.join(unnamed.file_name().context("a snapshot has a name")?),
@@ -180,6 +177,22 @@ impl Target {
         fs::rename(&unnamed, &path).with_context(context)?;
         StdDisk.sync_dir(&self.dir).with_context(context)?;
         Ok(Written { path, nodes, size, was_there: false })
+    }
+
+    /// Writes a state and reads it back. The file is removed, and lives until it is closed.
+    ///
+    /// # Errors
+    /// As for [`Target::write`].
+    pub(crate) fn write_unnamed(self, state: &State) -> Result<File> {
+        Ok(File::open(self.write_and_verify(state)?)?)
+    }
+
+    fn write_and_verify(&self, state: &State) -> Result<PathBuf> {
+        let compression = self.name.as_deref().map_or(Compression::None, compression_by_name);
+        let unnamed = write(state, self.workshop(), compression)?;
+        let check = load(&unnamed, Some(state.zxid))?;
+        ensure!(is_same(state, &check), "{}: differs when read back", unnamed.display());
+        Ok(unnamed)
     }
 }
 
