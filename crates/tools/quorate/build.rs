@@ -1,7 +1,7 @@
 //! Records when the binary was built, for the version that clients are shown. `SOURCE_DATE_EPOCH`
 //! sets the time, so that two builds can be equal byte for byte.
 //!
-//! It also has the linker merge identical functions in a release binary, if it can.
+//! It also has the linker make a release binary smaller, where that works.
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -17,29 +17,39 @@ fn main() {
         i64::try_from(since.as_secs()).unwrap_or(0)
     });
     println!("cargo::rustc-env=QUORATE_BUILT={}", utc(seconds));
-    let is_release = std::env::var("PROFILE").is_ok_and(|profile| profile == "release");
-    if is_release && links_with(MERGE_FUNCTIONS) == Some(true) {
-        println!("cargo::rustc-link-arg-bins={MERGE_FUNCTIONS}");
+    println!("cargo::rerun-if-env-changed=QUORATE_PORTABLE");
+    if std::env::var("PROFILE").is_ok_and(|profile| profile == "release") {
+        let is_portable = std::env::var_os("QUORATE_PORTABLE").is_some();
+        let merges = probe(MERGE_FUNCTIONS).is_some();
+        let runs = |program| Command::new(program).output().is_ok_and(|it| it.status.success());
+        let packs = !is_portable && probe(PACK_RELOCATIONS).is_some_and(runs);
+        for (option, works) in [(MERGE_FUNCTIONS, merges), (PACK_RELOCATIONS, packs)] {
+            if works {
+                println!("cargo::rustc-link-arg-bins={option}");
+            }
+        }
     }
 }
 
 /// LLD, mold and gold have this option, and GNU ld refuses it.
 const MERGE_FUNCTIONS: &str = "-Wl,--icf=all";
+/// Only glibc from 2.36 on loads such a program, so the probe must also run.
+const PACK_RELOCATIONS: &str = "-Wl,-z,pack-relative-relocs";
 
-/// Whether the linker of this build takes an option.
-fn links_with(option: &str) -> Option<bool> {
+/// A small program, if the linker of this build makes it with this option.
+fn probe(option: &str) -> Option<PathBuf> {
     let variable = std::env::var_os;
     let program = PathBuf::from(variable("OUT_DIR")?).join("probe");
     let source = program.with_extension("rs");
     std::fs::write(&source, "fn main() {}").ok()?;
     let mut rustc = Command::new(variable("RUSTC")?);
-    rustc.arg(source).arg("-o").arg(program).arg("--target").arg(variable("TARGET")?);
+    rustc.arg(source).arg("-o").arg(&program).arg("--target").arg(variable("TARGET")?);
     let flags = std::env::var("CARGO_ENCODED_RUSTFLAGS").unwrap_or_default();
     rustc.args(flags.split('\x1f').filter(|flag| !flag.is_empty()));
     rustc
         .args(variable("RUSTC_LINKER").map(|path| OsString::from_iter(["-Clinker=".into(), path])));
     rustc.arg(format!("-Clink-arg={option}")).stderr(Stdio::null());
-    Some(rustc.status().ok()?.success())
+    rustc.status().ok()?.success().then_some(program)
 }
 
 /// Formats a time as `2026-02-11 20:18 UTC`. Years are counted from 1 March, so that a leap day is

@@ -42,6 +42,8 @@ fn build(epoch: &str) -> Result<PathBuf> {
     command.args(["build", "--release", "--locked", "-p", "quorate"]);
     // Operators need the names of functions in backtraces and profiles.
     command.args(["--config", "profile.release.package.quorate.strip=false"]);
+    // Packages must also run on a glibc that is older than this machine's.
+    command.env("QUORATE_PORTABLE", "1");
     output(command.env("SOURCE_DATE_EPOCH", epoch))?;
     let target =
         std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| "target".into(), PathBuf::from);
