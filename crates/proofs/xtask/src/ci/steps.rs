@@ -106,19 +106,19 @@ fn gate(commit: u64) -> Vec<Step> {
     ]);
     steps.extend(clients().map(|step| step.on(Binary::Test).within(Group::Clients)));
     steps.extend(kazoo().map(|step| step.on(Binary::Test).within(Group::Kazoo)));
-    let docs = "cargo doc --quiet --workspace --no-deps --document-private-items";
-    steps.push(step("docs", format!("RUSTDOCFLAGS='-D warnings' {docs}")));
     steps
 }
 
 fn full(commit: u64) -> Result<Vec<Step>> {
+    let docs = "cargo doc --quiet --workspace --no-deps --document-private-items";
     let mut steps = vec![
+        step("docs", format!("RUSTDOCFLAGS='-D warnings' {docs}")),
         step("slow", "cargo xtask ignored slow").on(Binary::Test),
         step("upgrade", ".ci/previous-release && cargo xtask ignored upgrade").on(Binary::Test),
         step("zookeeper-3.9", "cargo xtask ignored zookeeper-3.9").on(Binary::Test),
+        step("helm", "interop/helm \"$QUORATE_BIN\"").on(Binary::Test),
     ];
-    let sampled = SIMULATIONS.iter().filter(|it| !it.is_whole_in_gate());
-    steps.extend(sampled.map(|it| it.step("all-", 0..it.seeds)));
+    steps.extend(SIMULATIONS.iter().map(|it| it.step("all-", 0..it.seeds)));
     steps.extend(SIMULATIONS.iter().map(|it| it.step("new-", it.new_seeds(commit))));
     let properties = "cargo nextest run --workspace --no-fail-fast -E 'kind(lib)'";
     steps.push(
@@ -172,17 +172,8 @@ struct Simulation {
 }
 
 impl Simulation {
-    /// The service has separate code for primary order and for replicated requests, so the gate
-    /// runs all seeds over one engine of each kind.
-    fn is_whole_in_gate(&self) -> bool {
-        matches!(self.name, "members" | "members-totem")
-    }
-
     /// The part of the seeds that the gate runs for this commit.
     fn sample(&self, commit: u64) -> Range<u64> {
-        if self.is_whole_in_gate() {
-            return 0..self.seeds;
-        }
         let border = |part| self.seeds * part / PARTS;
         border(commit % PARTS)..border(commit % PARTS + 1)
     }
@@ -278,7 +269,7 @@ mod tests {
 
     #[test]
     fn the_samples_together_are_all_seeds() {
-        for simulation in SIMULATIONS.iter().filter(|it| !it.is_whole_in_gate()) {
+        for simulation in SIMULATIONS {
             let samples = (0..PARTS).flat_map(|commit| simulation.sample(8 * PARTS + commit));
             assert!(samples.eq(0..simulation.seeds), "{}", simulation.name);
         }

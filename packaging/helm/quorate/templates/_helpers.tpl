@@ -1,0 +1,88 @@
+{{/* Short enough for the label that Kubernetes makes of a StatefulSet's name and revision. */}}
+{{- define "quorate.name" -}}
+{{- $name := .Release.Name }}
+{{- if not (contains .Chart.Name $name) }}{{ $name = printf "%s-%s" $name .Chart.Name }}{{ end }}
+{{- $name | trunc 52 | trimSuffix "-" }}
+{{- end }}
+
+{{- define "quorate.selector" -}}
+app.kubernetes.io/name: {{ .Chart.Name }}
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end }}
+
+{{- define "quorate.labels" -}}
+{{ include "quorate.selector" . }}
+app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
+app.kubernetes.io/managed-by: {{ .Release.Service }}
+{{- end }}
+
+{{- define "quorate.clientPorts" -}}
+{{- if or (not .Values.tls.clientSecret) .Values.tls.keepPlainPort }}
+client: 2181
+{{- end }}
+{{- if .Values.tls.clientSecret }}
+client-tls: 2281
+{{- end }}
+{{- end }}
+
+{{/* The Secrets that are mounted below /secrets. */}}
+{{- define "quorate.secrets" -}}
+{{- with .Values.tls.clientSecret }}
+clients: {{ quote . }}
+{{- end }}
+{{- with .Values.tls.memberSecret }}
+members: {{ quote . }}
+{{- end }}
+{{- with .Values.tokenSecret }}
+http: {{ quote . }}
+{{- end }}
+{{- end }}
+
+{{- define "quorate.zooCfg" -}}
+{{- $values := .Values }}
+{{- $name := include "quorate.name" . }}
+{{- $ports := include "quorate.clientPorts" . | fromYaml }}
+{{- $hasToken := not (empty $values.tokenSecret) }}
+{{- $keys := dict
+  "engine" $values.engine
+  "dataDir" "/data"
+  "dataLogDir" "/data/log"
+  "tickTime" 2000
+  "initLimit" 10
+  "syncLimit" 5
+  "standaloneEnabled" false
+  "quorumListenOnAllIPs" true
+  "autopurge.purgeInterval" 24
+  "4lw.commands.whitelist" "ruok,srvr,mntr,conf"
+  "admin.enableServer" true
+  "admin.snapshot.enabled" $hasToken
+  "admin.restore.enabled" $hasToken
+  "metricsProvider.className" "org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider"
+}}
+{{- with $ports.client }}{{ $_ := set $keys "clientPort" . }}{{ end }}
+{{- if $values.tls.clientSecret }}
+  {{- $_ := set $keys "secureClientPort" (get $ports "client-tls") }}
+  {{- $_ := set $keys "ssl.keyStore.location" "/secrets/clients/tls.crt,/secrets/clients/tls.key" }}
+  {{- $_ := set $keys "ssl.trustStore.location" "/secrets/clients/ca.crt" }}
+  {{- $_ := set $keys "ssl.clientAuth" $values.tls.clientAuth }}
+  {{- $_ := set $keys "client.certReload" true }}
+{{- end }}
+{{- if $values.tls.memberSecret }}
+  {{- $_ := set $keys "sslQuorum" true }}
+  {{- $_ := set $keys "ssl.quorum.keyStore.location" "/secrets/members/tls.crt,/secrets/members/tls.key" }}
+  {{- $_ := set $keys "ssl.quorum.trustStore.location" "/secrets/members/ca.crt" }}
+  {{- $_ := set $keys "sslQuorumReloadCertFiles" true }}
+{{- end }}
+{{- if $hasToken }}{{ $_ := set $keys "quorate.http.tokenFile" "/secrets/http/token" }}{{ end }}
+{{- $servers := int ($values.servers | default $values.replicas) }}
+{{- if lt $servers (int $values.replicas) }}{{ fail "servers must be 0, or at least replicas" }}{{ end }}
+{{- range $pod := until $servers }}
+  {{- $host := printf "%s-%d.%s-peers.%s.svc.%s" $name $pod $name $.Release.Namespace $values.clusterDomain }}
+  {{- $_ := set $keys (printf "server.%d" (add1 $pod)) (printf "%s:2888:3888" $host) }}
+{{- end }}
+{{- range $key, $value := $values.config }}{{ $_ := set $keys $key $value }}{{ end }}
+{{- range $key, $value := $keys }}
+{{- /* Helm reads numbers as floats, and would print 1000000 as 1e+06. */}}
+{{ $key }}={{ kindIs "string" $value | ternary (toString $value | replace "\\" "\\\\") (toJson $value) }}
+{{- end }}
+{{- end }}

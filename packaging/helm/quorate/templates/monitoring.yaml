@@ -1,0 +1,34 @@
+{{- if .Values.serviceMonitor.enabled }}
+apiVersion: monitoring.coreos.com/v1
+kind: ServiceMonitor
+metadata:
+  name: {{ include "quorate.name" . }}
+  labels:
+    {{- merge (include "quorate.labels" . | fromYaml) .Values.serviceMonitor.labels | toYaml | nindent 4 }}
+spec:
+  selector:
+    matchLabels: {{- include "quorate.selector" . | nindent 6 }}
+  endpoints:
+    - port: metrics
+      interval: {{ .Values.serviceMonitor.interval }}
+      # The alerts tell ensembles apart by their job, and find them by this word in it.
+      relabelings:
+        - targetLabel: job
+          replacement: quorate/{{ .Release.Namespace }}/{{ .Release.Name }}
+      {{- with .Values.tokenSecret }}
+      authorization:
+        credentials: {name: {{ quote . }}, key: token}
+      {{- end }}
+{{- end }}
+{{- if .Values.prometheusRule.enabled }}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: PrometheusRule
+metadata:
+  name: {{ include "quorate.name" . }}
+  labels:
+    {{- merge (include "quorate.labels" . | fromYaml) .Values.prometheusRule.labels | toYaml | nindent 4 }}
+spec:
+  {{- $job := printf "job=\"quorate/%s/%s\"" .Release.Namespace .Release.Name }}
+  {{- .Files.Get "files/alerts.yaml" | replace "job=~\".*quorate.*\"" $job | fromYaml | toYaml | nindent 2 }}
+{{- end }}

@@ -1,0 +1,58 @@
+# docs/containers.md explains how to build the image, and how to scale.
+image:
+  repository: quorate
+  # Empty for the chart's appVersion.
+  tag: ""
+  pullPolicy: IfNotPresent
+imagePullSecrets: []
+
+# The number of pods.
+replicas: 3
+# The number of server lines in zoo.cfg; 0 for as many as there are pods.
+servers: 0
+# zab, raft, paxos or totem. Existing data needs `quorate migrate` before this can change.
+engine: zab
+# Further keys of zoo.cfg. They override the chart's.
+config: {}
+
+# Names of Secrets with tls.crt, tls.key and ca.crt, as cert-manager writes them.
+tls:
+  # Clients then connect to port 2281.
+  clientSecret: ""
+  # need, want or none
+  clientAuth: need
+  # Whether port 2181 stays open beside it.
+  keepPlainPort: false
+  # Any certificate of this CA can join the ensemble, so it should not be the CA of the clients.
+  memberSecret: ""
+
+# The name of a Secret whose key `token` is required at the admin and metrics ports. The admin
+# commands `snapshot` and `restore` are off without it.
+tokenSecret: ""
+
+storage:
+  size: 10Gi
+  # Empty for the cluster's default.
+  className: ""
+
+# The startup probe allows this long for loading the data.
+startupSeconds: 600
+disruptionBudget: true
+
+# Both need the Prometheus Operator.
+serviceMonitor:
+  enabled: false
+  interval: 30s
+  labels: {}
+prometheusRule:
+  enabled: false
+  labels: {}
+
+resources:
+  requests: {cpu: 500m, memory: 512Mi}
+clusterDomain: cluster.local
+podAnnotations: {}
+nodeSelector: {}
+tolerations: []
+# Empty to prefer one pod per node.
+affinity: {}
