@@ -187,8 +187,7 @@ impl Ring {
         match &self.state {
             State::Operational => {
                 // It wants nothing of this ring, or has wanted the ring that is there now.
-                let is_old = join.highest < self.circle.id.seq && self.has_member(from);
-                if join.failed.contains(&me) || is_old {
+                if join.failed.contains(&me) || self.is_before_this_ring(from, join) {
                     return;
                 }
                 let nodes = self.circle.members.iter().copied().chain([from]).collect();
@@ -235,10 +234,16 @@ impl Ring {
         self.compare(now, from, join, out);
     }
 
+    fn is_before_this_ring(&self, from: NodeId, join: &Join) -> bool {
+        join.highest < self.circle.id.seq && self.has_member(from)
+    }
+
     /// Another node may have put this one off. Then both try again at the same time: if each had a time
     /// of its own, one would always call while the other does not listen.
     pub(crate) fn is_put_off(&mut self, now: Time, from: NodeId, join: &Join) {
-        if let Some(left) = join.expelled.get(&self.config.me) {
+        // A late message from before this ring would make this node drop the sender's tokens.
+        let is_old = self.is_operational() && self.is_before_this_ring(from, join);
+        if let Some(left) = join.expelled.get(&self.config.me).filter(|_| !is_old) {
             let time = Duration::from_millis(*left).min(self.config.timing.quarantine);
             let ban = Ban::new(now, time);
             if self.expelled.get(&from).is_none_or(|own| own.until < ban.until) {

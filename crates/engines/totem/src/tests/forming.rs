@@ -2,9 +2,9 @@
 
 use super::ms;
 use super::world::{Fate, World, id};
-use crate::message::Message;
+use crate::message::{Join, Message};
 use crate::ring::State;
-use crate::{Event, Ring};
+use crate::{Event, Input, Ring};
 
 #[test]
 fn s01_three_nodes_that_start_together_are_in_one_ring_at_once() {
@@ -248,4 +248,20 @@ fn pitfall_9_an_operator_reads_one_story() {
     let why = "a process has ended";
     assert_eq!(gathers(0), [Event::Gathering { why }]);
     assert_eq!(gathers(1), [Event::Gathering { why }]);
+}
+
+#[test]
+fn a_late_join_that_puts_a_member_off_does_not_break_the_next_ring() {
+    let mut world = World::together(3, 1);
+    let (before, [from, me]) = (world.gatherings(), [0, 1].map(id));
+    let join = Join {
+        nodes: [from, me].into(),
+        failed: [me].into(),
+        hears: [from].into(),
+        expelled: [(me, 5_000)].into(),
+        highest: 0,
+    };
+    world.tell(1, Input::Received { from, datagram: Message::Join(join).encode() });
+    world.run(ms(5000));
+    assert_eq!(world.gatherings(), before);
 }
