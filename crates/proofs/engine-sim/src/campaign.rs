@@ -5,6 +5,7 @@ use crate::options::{Fault, Options, draw_groups, draw_setup, draw_spares};
 use crate::report::{Counts, Report};
 use crate::subject::{Changes, Setup, Subject};
 use base::Rng;
+use std::time::Duration;
 use world::Ran;
 use world::strikes;
 
@@ -46,6 +47,14 @@ pub fn run_seed<S: Subject>(seed: u64) -> Report {
 #[must_use]
 pub fn run_drawn<S: Subject>(seed: u64, make: impl Fn(&Setup, &mut Rng) -> S) -> Report {
     run(seed, make, None, 0)
+}
+
+/// Runs a seed after `plan` has changed its parameters, which it gets with the subject's patience.
+#[must_use]
+pub fn run_planned<S: Subject>(seed: u64, plan: impl Fn(&mut Options, Duration)) -> Report {
+    let (subject, mut options, rng) = draw(seed, S::draw);
+    plan(&mut options, subject.patience());
+    World::new(subject, options, rng, 0).run(seed)
 }
 
 /// Draws the parameters of the engine and of the world. Returns them with the generator for the

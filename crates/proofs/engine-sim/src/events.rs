@@ -108,6 +108,8 @@ pub(crate) struct World<S: Subject> {
     effects: Vec<Effect>,
     notices: Vec<Notice>,
     pub(crate) phase: Phase,
+    /// Whether the quiet phase has been begun a second time.
+    pub(crate) has_healed_again: bool,
     pub(crate) decided_ids: BTreeSet<u64>,
     pub(crate) next_id: u64,
     pub(crate) counts: Counts,
@@ -146,6 +148,7 @@ impl<S: Subject> World<S> {
             effects: Vec::new(),
             notices: Vec::new(),
             phase: Phase::Unsafe,
+            has_healed_again: false,
             decided_ids: BTreeSet::new(),
             next_id: 1,
             counts: Counts::default(),

@@ -3,6 +3,7 @@
 
 use crate::events::{Event, World};
 use crate::judge::{Step, violated};
+use crate::options::Fault;
 use crate::subject::Subject;
 use base::{Time, Zxid};
 use broadcast::View;
@@ -233,10 +234,16 @@ impl<S: Subject> World<S> {
     }
 
     fn begin_quiet(&mut self, core: Vec<usize>) {
+        self.take_withdrawals();
         let until = self.now + self.unit * QUIET_UNITS;
         let (roles, frames) = (self.roles(&core), self.frames(&core));
         self.phase = Phase::Quiet { until, roles, frames, core };
         self.schedule(self.unit * QUIET_UNITS, Event::Poll);
+    }
+
+    fn take_withdrawals(&mut self) -> bool {
+        let engines = self.members.iter_mut().filter_map(|member| member.host.engine.as_mut());
+        engines.map(S::has_withdrawn).filter(|has| *has).count() > 0
     }
 
     /// How often these members became primary or replica. Members that were removed or are cut off
@@ -251,6 +258,18 @@ impl<S: Subject> World<S> {
 
     fn judge_quiet(&mut self, until: Time, roles: u64, frames: u64, core: Vec<usize>) -> Step {
         assert!(self.now >= until, "the quiet time is judged when it is over");
+        // A member weighs its stalls for some seconds, so it may still withdraw for those from before
+        // the faults ended. The ensemble must then converge again, and be quiet the second time.
+        let was_slow =
+            [Fault::SlowDisk, Fault::Pause].iter().any(|it| self.counts.faults.contains_key(it));
+        if self.take_withdrawals()
+            && was_slow
+            && !std::mem::replace(&mut self.has_healed_again, true)
+        {
+            let backlog = self.judge.zxid_of(self.judge.frontier());
+            let progress = Progress { backlog, applied: Zxid::ZERO, since: self.now };
+            return self.poll_healing(progress, core, Vec::new());
+        }
         // Members that are cut off may go on to look for the others, so only the core has to be
         // quiet.
         let sent = self.frames(&core) - frames;

@@ -35,7 +35,7 @@ mod transfer;
 mod votes;
 mod work;
 
-pub use campaign::{replay, run_drawn, run_seed};
+pub use campaign::{replay, run_drawn, run_planned, run_seed};
 pub use change::Members;
 pub use disk::Durable;
 pub use explore::{Bounds, Explored, explore};

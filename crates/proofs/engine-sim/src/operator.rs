@@ -147,7 +147,17 @@ impl<S: Subject> World<S> {
     }
 
     fn can_do_without(&self, member: usize) -> bool {
-        self.judge.can_elect(|other| other != member)
+        self.judge.can_elect(|other| other != member && !self.is_blank_newcomer(other))
+    }
+
+    /// Whether a ZAB member is not a voter yet, and has never had a history. It cannot tell that from
+    /// a wiped disk, so it does not make up for one.
+    fn is_blank_newcomer(&self, member: usize) -> bool {
+        let host = &self.members[member].host;
+        let periods = self.subject.periods(&host.disk.durable.registers);
+        S::LOST_VOTERS
+            && periods.is_some_and(|(_, stands_in)| stands_in == 0)
+            && !self.judge.members().voters.contains(&host.node)
     }
 
     /// Whether a stranger runs, or a member has not found out yet that its disk is an old copy.

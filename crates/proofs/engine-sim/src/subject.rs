@@ -210,6 +210,11 @@ pub trait Subject: Clone + Send + Sync + 'static {
     /// in this unit.
     fn patience(&self) -> Duration;
 
+    /// Whether a member has left its ensemble since the last call, because it had been slow.
+    fn has_withdrawn(_engine: &mut Self::Engine) -> bool {
+        false
+    }
+
     /// The longest interval at which a member without a leader repeats its vote to all others, if
     /// that does not depend on [`Subject::patience`].
     fn repeats_votes_every(&self) -> Option<Duration> {

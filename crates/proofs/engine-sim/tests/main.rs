@@ -9,14 +9,15 @@ mod history;
 mod quorums;
 
 use engine_sim::{
-    Bounds, Counts, Explored, PaxosSubject, RaftSubject, Report, Setup, Subject, TotemSubject,
-    ZabSubject, explore, outage, replay, run_drawn, run_seed,
+    Bounds, Counts, Explored, Fault, PaxosSubject, RaftSubject, Report, Setup, Subject,
+    TotemSubject, ZabSubject, explore, outage, replay, run_drawn, run_planned, run_seed,
 };
 use fixed::{Fixed, Flaw};
 use std::hash::Hash;
 use std::time::Duration;
 use world::Campaign;
 use world::damage::Damage;
+use world::strikes::Strike;
 
 fn campaign(flaw: Flaw, seeds: u64) -> (Counts, Vec<Report>) {
     let campaign = Campaign { from: 0, seeds, threads: 2, twice: 10, failures_max: 1 };
@@ -38,6 +39,32 @@ fn fixed_seeds_of_zab_pass() {
     }
     assert!(counts.decided > 10_000 && counts.crashes > 1000 && counts.transfers > 100, "{counts}");
     assert!(counts.changes > 30 && counts.wiped_voters > 50 && counts.strangers > 5, "{counts}");
+}
+
+/// A leader begins a reconfiguration just after it was cut off. All members restart at once, or
+/// after it has returned, and it may be elected again.
+#[test]
+fn a_reconfiguration_that_was_never_decided_stays_void() {
+    use Fault::{MassRestart, PrimaryIsolated, Reconfigure};
+    let campaign = Campaign { from: 0, seeds: 80, threads: 2, twice: 0, failures_max: 1 };
+    let (_, failed) = campaign.run(|seed| {
+        run_planned::<ZabSubject>(seed, |options, unit| {
+            let restart = if seed % 4 == 0 { unit * 7 } else { options.sync / 2 };
+            let cycle = [
+                (PrimaryIsolated, Duration::ZERO),
+                (Reconfigure, Duration::ZERO),
+                (MassRestart, restart),
+            ];
+            let all =
+                (1..8).flat_map(|round| cycle.map(|(fault, at)| (fault, unit * 8 * round + at)));
+            let strike =
+                |((fault, at), n)| Strike { at: base::Time::ZERO + at, fault, seed: seed * 32 + n };
+            options.strikes = all.zip(0..).map(strike).collect();
+            options.duration = unit * if options.setup.changes { 64 } else { 0 };
+            options.think = unit;
+        })
+    });
+    assert!(failed.is_empty(), "seed {}: {:?}", failed[0].seed, failed[0].violation);
 }
 
 /// A member is to cut its log to before its only state, which ends with an entry that was never

@@ -1,6 +1,7 @@
 //! Faults that come from running an ensemble: edited settings, wrong clocks, one-way firewalls, and
 //! members that are slow for long. Also the checks that only these faults need.
 
+use crate::ensemble::Ensemble;
 use crate::ensemble_faults::Mend;
 use crate::events::{Event, Step, World};
 use crate::options::Fault;
@@ -62,8 +63,20 @@ impl World {
         let until =
             if self.options.is_totem() { Time(u64::MAX) } else { ends.min(self.now + hold) };
         self.sites[member].cannot_dial_until = until;
+        self.sites[member].can_dial = None;
         self.crash(member, false);
         true
+    }
+
+    /// Lets a preferred voter behind the firewall dial the leader that it finds, and no other member.
+    /// It then looks able to lead, and is not.
+    pub(crate) fn open_firewall_to_leader(&mut self, member: usize) {
+        let site = &self.sites[member];
+        let is_preferred = |ensemble: &Ensemble| ensemble.preferred == Some(site.node);
+        if site.can_dial.is_none() && self.options.ensemble.as_ref().is_some_and(is_preferred) {
+            let leader = self.leader().map(|leader| self.sites[leader].node.0);
+            self.sites[member].can_dial = leader.map(|id| format!("10.0.0.{id}:"));
+        }
     }
 
     /// Gives a member a slow disk, or pauses it for four fifths of the time, until the faults end.

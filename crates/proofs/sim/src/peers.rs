@@ -78,6 +78,9 @@ impl World {
 
     /// Performs an output that concerns other members, or reads the disk.
     pub(crate) fn among_members(&mut self, member: usize, output: Output) -> Step {
+        if matches!(output, Output::Dial { .. }) {
+            self.open_firewall_to_leader(member);
+        }
         let (now, rng) = (self.now, &mut self.rng);
         let site = &mut self.sites[member];
         let Some(host) = &mut site.host else { return Ok(()) };
@@ -96,7 +99,10 @@ impl World {
                 self.schedule_act(Duration::from_micros(10), member, Act::Piece { link });
             }
             Output::Dial { link, channel, addresses } => {
-                let is_blocked = now < site.cannot_dial_until && !channel.carries_datagrams();
+                let is_open = |host: &String| addresses.iter().any(|it| it.starts_with(host));
+                let is_blocked = now < site.cannot_dial_until
+                    && !channel.carries_datagrams()
+                    && !site.can_dial.as_ref().is_some_and(is_open);
                 let addresses = if is_blocked { [].into() } else { addresses };
                 self.net.dial(now, (member, link), channel, addresses, rng);
             }

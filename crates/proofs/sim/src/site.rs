@@ -49,6 +49,8 @@ pub(crate) struct Site {
     pub(crate) paused_until: Time,
     pub(crate) slow_sync_until: Time,
     pub(crate) cannot_dial_until: Time,
+    /// The beginning of the one address that it can dial meanwhile, if there is one.
+    pub(crate) can_dial: Option<String>,
     /// When the member was last unable to do its work in time.
     pub(crate) stalled_at: Time,
     /// The file with a flipped bit, and the number of the bit.
@@ -90,6 +92,7 @@ impl Site {
             paused_until: Time::ZERO,
             slow_sync_until: Time::ZERO,
             cannot_dial_until: Time::ZERO,
+            can_dial: None,
             stalled_at: Time::ZERO,
             flipped: None,
             lost: false,

@@ -70,8 +70,12 @@ fn a_follower_whose_tree_differs_stops_serving_and_resynchronizes() {
 
 #[test]
 fn a_preferred_voter_that_cannot_dial_causes_no_elections() {
-    for seed in 0..24 {
-        let mut options = with_strikes(EngineKind::Paxos, seed, (Fault::OneWayDial, 1), |_| {});
+    let plan = |seed| (seed, with_strikes(EngineKind::Paxos, seed, (Fault::OneWayDial, 1), |_| {}));
+    // Of three voters, it and the leader would be a quorum.
+    let is_large =
+        |options: &Options| options.ensemble.as_ref().is_some_and(|it| it.setup.voters.len() > 3);
+    let large = (24..).map(plan).filter(|(_, options)| is_large(options)).take(12);
+    for (seed, mut options) in (0..24).map(plan).chain(large) {
         let Some(ensemble) = &mut options.ensemble else { panic!("{options}") };
         // The first draw of a fault chooses its victim.
         let victim = Rng::new(ensemble.strikes[0].seed).below(ensemble.everyone().len() as u64);
@@ -79,7 +83,9 @@ fn a_preferred_voter_that_cannot_dial_causes_no_elections() {
         let report = run(seed, options);
         assert_eq!(report.ending, Ending::Converged, "{report}");
         // The first leader, the preferred voter, another one meanwhile, and the preferred one again.
-        assert!(report.reached.leaders <= 4, "{report}");
+        // A hand-over may also fail once at each end of the fault, while reports of who reaches whom
+        // are out of date.
+        assert!(report.reached.leaders <= 6, "{report}");
     }
 }
 

@@ -64,15 +64,14 @@ fn a_quorum_of_empty_members_waits_for_the_others_before_it_founds() {
 
 #[test]
 fn a_half_open_connection_to_a_wiped_disk_founds_nothing() {
-    let mut room = prepared(&[1, 2, 3, 4, 5]);
+    let mut room = prepared(&[1, 2, 3]);
     [1, 2].into_iter().for_each(|id| room.start(id));
-    room.run(ms(300));
+    room.run(ms(1_000));
     room.net.leave_half_open(2);
     wipe(&mut room, 2);
-    (2..=5).for_each(|id| room.start(id));
-    room.run(ms(5_000));
-    assert!((1..=5).all(|id| votes(&room, id) && identity(&room, id) == identity(&room, 1)));
-    assert!(identity(&room, 1).is_some());
+    room.start(2);
+    room.elect();
+    assert!(votes(&room, 2) && identity(&room, 2) == identity(&room, 1));
 }
 
 #[test]

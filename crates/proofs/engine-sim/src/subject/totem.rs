@@ -103,6 +103,10 @@ impl Subject for TotemSubject {
     }
 
     /// The time after which the token is lost, as a server has it.
+    fn has_withdrawn(engine: &mut Replica) -> bool {
+        engine.take_warning().is_some()
+    }
+
     fn patience(&self) -> Duration {
         self.limits.election_timeout / 2
     }
