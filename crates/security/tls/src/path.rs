@@ -61,7 +61,12 @@ impl<'a> Originals<'a> {
     ) -> der::Result<Originals<'a>> {
         let (mut outlines, mut issuers, mut named) = (Vec::new(), Vec::new(), Vec::new());
         for (index, certificate) in chain.iter().enumerate() {
-            let fields: Fields<'a> = Signed::from_der(certificate)?.data.decode_as()?;
+            let signed = Signed::from_der(certificate)?;
+            let fields: Fields<'a> = signed.data.decode_as()?;
+            // RFC 5280, 4.1.1.2: the unsigned copy of the algorithm must equal the signed one.
+            if fields.algorithm != signed.algorithm || signed.certificates.is_some() {
+                return Err(Tag::Sequence.value_error().into());
+            }
             named.push(fields.issuer.value());
             issuers.push(TrustAnchor {
                 subject: fields.subject.value().into(),

@@ -99,7 +99,9 @@ fn run(command: Command) -> ExitCode {
         Command::Ring(arguments) => rings::run(&arguments),
         #[cfg(feature = "transactions")]
         Command::Tx(arguments) if arguments.is_server() => {
-            logging::to_stderr(Some("warn,web=info,tls=info"), || tx::run(&arguments))
+            let level = sources::variable("QUORATE_LOG");
+            let level = level.as_deref().unwrap_or("warn,web=info,tls=info");
+            logging::to_stderr(Some(level), || tx::run(&arguments))
         }
         #[cfg(feature = "transactions")]
         Command::Tx(arguments) => tx::run(&arguments),

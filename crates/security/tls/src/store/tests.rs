@@ -1,6 +1,8 @@
 //! Stores of every format that `keytool` and OpenSSL have made, and damaged ones.
 
 use super::{Contents, jks, pem, pkcs12, read};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use expect_test::expect;
 use proptest::prelude::{any, prop, proptest};
 use std::path::{Path, PathBuf};
@@ -111,5 +113,22 @@ proptest! {
         let _ = jks::read_body(&jks, password.as_bytes());
         let _ = pem::read(&bytes, &password);
         let _ = pkcs12::read(&bytes, &password);
+    }
+}
+
+proptest! {
+    #[test]
+    fn pem_blocks_are_found_between_any_text(
+        contents: Vec<Vec<u8>>,
+        between in "[^-]{0,20}",
+        line_end in "(\n|\r\n| |)",
+    ) {
+        let block = |content| {
+            let body = STANDARD.encode(content);
+            format!("{between}-----BEGIN A B-----{line_end}{body}{line_end}-----END A B-----")
+        };
+        let found = pem::pem_blocks(contents.iter().map(block).collect::<String>().as_bytes());
+        let expected = contents.into_iter().map(|content| ("A B".to_owned(), content));
+        assert_eq!(found, Ok(expected.collect()));
     }
 }
