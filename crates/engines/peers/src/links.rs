@@ -140,6 +140,7 @@ pub struct Links {
     /// The connection that this member dialled to each other one, ready or not. A member is in this
     /// map or in `retry`, never in both.
     dialled: BTreeMap<NodeId, LinkId>,
+    has_dialled_all: bool,
     /// When members are dialled again that could not be reached, or whose connection broke.
     retry: BTreeMap<NodeId, Time>,
     /// The number of the last connection that was dialled.
@@ -155,6 +156,7 @@ impl Links {
         let (addresses, old_callers, old_releases, links, dialled, retry) = Default::default();
         let (history, numbers, is_unsent) = (0, 0, false);
         Links {
+            has_dialled_all: false,
             me,
             cluster,
             history,
@@ -193,6 +195,14 @@ impl Links {
             let addresses = self.addresses_of(node, members).expect("a member").clone();
             out.push(Output::Dial { link, channel: PEERS, addresses });
         }
+        self.has_dialled_all = self.retry.is_empty();
+    }
+
+    /// Whether [`Links::dial`] would do nothing for the same members as the last time.
+    #[must_use]
+    #[inline]
+    pub fn has_dialled_all(&self) -> bool {
+        self.has_dialled_all
     }
 
     /// Where a member is dialled.
@@ -248,6 +258,7 @@ impl Links {
         let is_dialled = self.dialled.get(&node) == Some(&id);
         if is_dialled {
             self.dialled.remove(&node);
+            self.has_dialled_all = false;
             self.note_unanswered(node, &link);
             let retry = self.patience.connect_retry;
             let wait = rng.below(u64::try_from(retry.as_nanos()).unwrap_or(u64::MAX).max(1));
@@ -261,6 +272,7 @@ impl Links {
         self.flush(id, out);
         if let Some(node) = self.links.remove(&id).and_then(|link| link.node) {
             self.dialled.retain(|_, link| *link != id);
+            self.has_dialled_all = false;
             self.retry.remove(&node);
         }
         out.push(Output::Close { link: id });

@@ -181,11 +181,13 @@ impl Log {
     }
 
     /// The term of the last entry.
+    #[inline]
     pub fn last_term(&self) -> u64 {
         self.entries.back().map_or(self.base.term, |entry| entry.term)
     }
 
     /// The zxid of the last item in the log.
+    #[inline]
     pub fn last_at(&self) -> Zxid {
         self.entries.back().map_or(self.base.at, |entry| entry.at)
     }
@@ -216,6 +218,7 @@ impl Log {
     }
 
     /// The term of an entry; `None` if it is compacted away, or not there.
+    #[inline]
     pub fn term(&self, index: u64) -> Option<u64> {
         if index == self.base.index {
             return Some(self.base.term);

@@ -112,6 +112,8 @@ pub struct Replica {
     members: (u64, Arc<peers::Configuration>),
     /// Those that may be in the ring, and with this member, who may be none of them.
     around: Arc<peers::Configuration>,
+    /// Whether `around` was set since its members were last dialled.
+    is_around_new: bool,
     allowed: BTreeSet<NodeId>,
     /// The members as this one has told them to the others.
     own_told: Option<Arc<peers::Configuration>>,
@@ -231,6 +233,7 @@ impl Replica {
             fetching: None,
             members,
             around: Arc::default(),
+            is_around_new: true,
             allowed: BTreeSet::new(),
             own_told: None,
             added: BTreeMap::new(),
@@ -279,7 +282,9 @@ impl Replica {
             self.pace.wrote(self.journal.lsn, now);
         }
         self.links.history = self.greeted_history();
-        self.links.dial(&self.around, now, out);
+        if std::mem::take(&mut self.is_around_new) || !self.links.has_dialled_all() {
+            self.links.dial(&self.around, now, out);
+        }
         self.links.flush_all(out);
     }
 

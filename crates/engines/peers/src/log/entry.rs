@@ -98,6 +98,7 @@ impl Entry {
 
     /// The slot that holds it on the disk, at this index.
     #[must_use]
+    #[inline]
     pub fn slot(&self, index: u64) -> Slot {
         let (kind, body) = match &self.payload {
             Payload::NoOp => (SlotKind::Empty, Bytes::new()),

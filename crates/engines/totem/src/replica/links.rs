@@ -175,7 +175,7 @@ impl Replica {
             self.own_told = Some(own);
             self.tell_all_members(out);
         }
-        self.around = self.find_around().into();
+        (self.around, self.is_around_new) = (self.find_around().into(), true);
         let is_apart = self.pace.is_withdrawn() || self.links.admission.is_empty();
         let others = self.around.members().filter(|_| !is_apart);
         let nodes: BTreeSet<NodeId> = others.chain([self.config.me]).collect();
