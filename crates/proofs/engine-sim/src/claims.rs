@@ -111,6 +111,9 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         if self.fuse == Some(0) {
             return Ok(()); // the power goes off now: the engine is ahead of its disk
         }
+        if let Some(in_force) = scene.subject.quorum_in_force(engine) {
+            scene.judge.fallback.observe(in_force);
+        }
         let Some(seen) = scene.subject.observe(engine) else { return Ok(()) };
         let node = self.node;
         if seen.established {

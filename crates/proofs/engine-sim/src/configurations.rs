@@ -18,6 +18,28 @@ impl Judge {
         self.changes.values().any(|change| change.quorums.can_elect(|member| member == index))
     }
 
+    /// Whether a member with this history can decide without any other.
+    pub(crate) fn decides_alone(&self, index: usize, chain: Chain) -> bool {
+        // The member may not know that the last change is decided.
+        let last = self.configuration(chain);
+        let is_alone = |member: usize| member == index;
+        [&last.quorums, &self.changes[&last.before].quorums]
+            .iter()
+            .any(|quorums| quorums.can_elect(is_alone) && quorums.is_quorum(is_alone))
+    }
+
+    /// Whether these members are enough to decide the last entry of a history.
+    pub(super) fn may_decide(
+        &self,
+        quorums: &Quorums,
+        chain: Chain,
+        is_in: impl Fn(usize) -> bool,
+    ) -> bool {
+        quorums.is_quorum(&is_in)
+            || self.fallback.covers(self.zxid_of(chain))
+                && quorums.clone().accepting(0).is_quorum(is_in)
+    }
+
     /// Records that an entry changes the members.
     pub(crate) fn changes(&mut self, chain: Chain, members: &Members) {
         let Some(entry) = self.entries.get_mut(&chain) else { return };
@@ -51,7 +73,7 @@ impl Judge {
         let depth = self.entries[&chain].depth;
         let holds =
             |member: usize| self.lost[member] || self.position(self.holdings[member].tip) >= depth;
-        if self.changes[&change.before].quorums.is_quorum(holds) {
+        if self.may_decide(&self.changes[&change.before].quorums, chain, holds) {
             return Ok(());
         }
         let evidence = format!("{} is decided without those before", self.describe(chain));
@@ -80,10 +102,10 @@ impl Judge {
 
     /// Whether enough of these voters still have their vote to be a majority. A voter whose disk
     /// was wiped has none.
-    pub(crate) fn is_able(&self, members: &Members, has_forgotten: impl Fn(usize) -> bool) -> bool {
+    pub(crate) fn is_able(&self, members: &Members, lacks_vote: impl Fn(usize) -> bool) -> bool {
         let votes = |node: &&NodeId| {
             let index = self.nodes.iter().position(|other| other == *node);
-            index.is_some_and(|index| self.has_vote(index) && !has_forgotten(index))
+            index.is_some_and(|index| self.has_vote(index) && !lacks_vote(index))
         };
         let (able, all) = (members.voters.iter().filter(votes).count(), members.voters.len());
         match usize::from(self.accept).min(all) {

@@ -6,6 +6,7 @@
 //! must have it. Source: the invariants that the published specifications of Zab check.
 
 use crate::change::Members;
+use crate::fallback::Fallback;
 use crate::history::Chain;
 use crate::quorums::Quorums;
 use crate::subject::Setup;
@@ -75,6 +76,7 @@ pub(crate) struct Judge {
     unique: bool,
     /// How many voters decide; 0 for a majority.
     pub(super) accept: u16,
+    pub(crate) fallback: Fallback,
     pub(super) nodes: Vec<NodeId>,
     pub(super) changes: BTreeMap<Chain, Change>,
     /// For engines with a log of their own: the history that ends with each slot, by period and
@@ -113,6 +115,7 @@ impl Judge {
         Judge {
             unique,
             accept,
+            fallback: Fallback::default(),
             nodes,
             changes: BTreeMap::from([(Chain::ROOT, first)]),
             slots: BTreeMap::new(),
@@ -317,7 +320,7 @@ impl Judge {
             true => self.position(self.forgotten[member]) >= self.order.len(),
             false => has_all(member),
         };
-        if !quorums.is_quorum(counts) {
+        if !self.may_decide(quorums, self.frontier(), counts) {
             let evidence = format!("{decided} is decided and durable up to {positions:?}");
             return violated("what is decided is durable at a quorum", evidence);
         }

@@ -83,7 +83,9 @@ impl<S: Subject> World<S> {
             let theirs = &other.disk.durable.registers;
             disk(theirs, &seen) == disk(&copy.registers, "start") && starts(theirs, &seen) > copied
         });
-        if !is_known || !self.can_do_without(member) {
+        // A copy from a time when the member was the only voter asks nobody before it serves.
+        let asks_nobody = self.judge.decides_alone(member, copy.tip().1);
+        if !is_known || asks_nobody || !self.can_do_without(member) {
             return Ok(());
         }
         self.crash(member)?;

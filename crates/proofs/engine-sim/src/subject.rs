@@ -7,6 +7,7 @@ pub(crate) mod zab;
 
 use crate::change::Members;
 use crate::disk::Durable;
+use crate::fallback::QuorumInForce;
 use crate::options::Fault;
 use base::{NodeId, Rng, Time, Zxid};
 use broadcast::{Channel, Engine, Item, Order, Output};
@@ -199,6 +200,11 @@ pub trait Subject: Clone + Send + Sync + 'static {
     /// has one of them.
     fn accept_size(&self) -> u16 {
         0
+    }
+
+    /// The size of quorums that an engine has in force, if `accept_size` is not 0.
+    fn quorum_in_force(&self, _engine: &Self::Engine) -> Option<QuorumInForce> {
+        None
     }
 
     /// A leader hands over to a voter with a higher priority, as soon as that voter can lead.

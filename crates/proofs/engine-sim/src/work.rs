@@ -4,6 +4,7 @@
 use crate::events::{Event, World};
 use crate::heal::Phase;
 use crate::judge::Step;
+use crate::operator::has_identity;
 use crate::subject::{Letter, Subject};
 use base::{NodeId, Rng};
 use broadcast::{Input, ReadLevel, View};
@@ -56,13 +57,19 @@ impl<S: Subject> World<S> {
         }
         let may_be = |engine| is_asked || self.subject.may_reconfigure(engine, &target);
         let engine = self.members[primary].host.engine.as_ref();
-        // An observer on an old copy of its disk loses its vote too, as soon as it connects. A
-        // server counts only connected members for a new quorum.
-        let has_forgotten =
-            |member: usize| self.members[member].host.tampering.forgot.is_some_and(|at| at >= 0);
-        if !self.judge.is_able(&target, has_forgotten) || !engine.is_some_and(may_be) {
+        // A server counts only connected members with a vote for a new quorum. A member that has
+        // not joined yet will get none, and one on an old copy of its disk loses it when it connects.
+        let lacks_vote = |member: usize| {
+            let host = &self.members[member].host;
+            let is_new = S::READMITS
+                && self.subject.stores_identity()
+                && !has_identity(&host.disk.durable.registers);
+            is_new || host.tampering.forgot.is_some_and(|at| at >= 0)
+        };
+        if !self.judge.is_able(&target, lacks_vote) || !engine.is_some_and(may_be) {
             return Ok(());
         }
+        self.judge.fallback.is_allowed = true;
         let id = self.next_id;
         self.next_id += 1;
         self.with(primary, |host, now, scene| {

@@ -2,6 +2,7 @@
 
 use crate::change::Members;
 use crate::disk::Durable;
+use crate::fallback::QuorumInForce;
 use crate::options::Fault;
 use crate::payload;
 use crate::subject::raft::{configuration, named, usual_limits};
@@ -134,6 +135,13 @@ impl Subject for PaxosSubject {
 
     fn accept_size(&self) -> u16 {
         self.accept
+    }
+
+    fn quorum_in_force(&self, engine: &Paxos) -> Option<QuorumInForce> {
+        let status = (self.accept > 0).then(|| engine.status())?;
+        let setting = usize::from(self.accept).min(status.configuration.voters().count());
+        let is_fallback = status.accept != setting;
+        Some(QuorumInForce { slot: status.chosen, at: status.chosen_at, is_fallback })
     }
 
     fn priority(&self, node: NodeId) -> u32 {

@@ -1,0 +1,69 @@
+//! Tracks when majorities decide although the write quorum has another size.
+//!
+//! Paxos falls back to majorities for a reconfiguration whose new voters may have no vote yet
+//! (`docs/protocols/paxos.md`). At any other time the judge insists on the write quorum.
+
+use base::Zxid;
+
+/// Whether the fallback is in force behind a decided slot, according to one engine.
+#[derive(Clone, Copy, Debug)]
+pub struct QuorumInForce {
+    /// The last slot that the engine knows to be decided.
+    pub slot: u64,
+    /// The last entry up to that slot.
+    pub at: Zxid,
+    /// Whether the size of quorums differs from the setting.
+    pub is_fallback: bool,
+}
+
+/// The entries that a majority may decide.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Fallback {
+    /// Set when an operator asks for a reconfiguration. Without one, no engine may fall back.
+    pub(crate) is_allowed: bool,
+    slot: u64,
+    is_active: bool,
+    /// The last entry that was decided before the fallback ended.
+    until: Zxid,
+}
+
+impl Fallback {
+    pub(crate) fn observe(&mut self, seen: QuorumInForce) {
+        if seen.slot <= self.slot {
+            return;
+        }
+        if self.is_active {
+            self.until = seen.at;
+        }
+        (self.slot, self.is_active) = (seen.slot, seen.is_fallback && self.is_allowed);
+    }
+
+    pub(crate) fn covers(&self, at: Zxid) -> bool {
+        self.is_active || at <= self.until
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Fallback, QuorumInForce};
+    use base::Zxid;
+
+    fn seen(slot: u64, at: i64, is_fallback: bool) -> QuorumInForce {
+        QuorumInForce { slot, at: Zxid(at), is_fallback }
+    }
+
+    #[test]
+    fn majorities_count_only_between_a_reconfiguration_and_the_return_of_the_setting() {
+        let mut fallback = Fallback::default();
+        fallback.observe(seen(5, 3, true));
+        assert!(!fallback.covers(Zxid(4)), "nobody has asked for a reconfiguration");
+
+        fallback.is_allowed = true;
+        fallback.observe(seen(6, 3, true));
+        fallback.observe(seen(2, 1, false));
+        assert!(fallback.covers(Zxid(4)), "a lagging member does not end it");
+
+        fallback.observe(seen(10, 6, false));
+        assert!(fallback.covers(Zxid(6)) && !fallback.covers(Zxid(7)));
+    }
+}
