@@ -175,9 +175,17 @@ impl Paxos {
         }
     }
 
-    /// Answers another voter, if this member does not tell the voters by itself.
-    pub(crate) fn reach_back(&mut self, link: LinkId, now: Time, out: &mut Vec<Output>) {
-        if !self.core.stands() && self.core.votes() {
+    /// Answers a voter that this member does not tell by itself. If this member has missed a
+    /// reconfiguration, it may not know that the other one votes, or that it votes itself.
+    pub(crate) fn reach_back(
+        &mut self,
+        to: NodeId,
+        link: LinkId,
+        now: Time,
+        out: &mut Vec<Output>,
+    ) {
+        let is_told = self.core.stands() && self.core.log.members().1.is_voter(to);
+        if !is_told && self.core.votes() {
             let message = Message::ReachBack(self.reach(now));
             self.core.links.send(link, &message, Lsn::ZERO, out);
         }

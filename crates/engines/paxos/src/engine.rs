@@ -301,7 +301,7 @@ impl Paxos {
         match message {
             Message::Reach(reach) => {
                 self.reach_heard(from, reach, now, out);
-                self.reach_back(link, now, out);
+                self.reach_back(from, link, now, out);
             }
             Message::ReachBack(reach) => self.reach_heard(from, reach, now, out),
             Message::Prepare { ballot, founds, wanted } => {

@@ -85,6 +85,23 @@ fn scenario_38_nothing_is_chosen_behind_a_change_without_the_new_members() {
 }
 
 #[test]
+fn a_voter_that_missed_a_change_elects_a_leader_with_the_new_voter() {
+    let mut room = Room::of(3);
+    room.elect_one(1);
+    room.start(4);
+    room.crash(2);
+    room.propose(1, &["members 1,2,4 ", "a"]);
+    room.run(ms(1_000));
+    [1, 3].into_iter().for_each(|id| room.crash(id));
+    room.start(2);
+    assert_eq!((voters(&room, 2), voters(&room, 4)), (vec![1, 2, 3], vec![1, 2, 4]));
+    let leader = room.lead();
+    room.propose(leader, &["b"]);
+    room.run(ms(1_000));
+    assert_eq!(room.state(2), ["members 1,2,4 ", "a", "b"]);
+}
+
+#[test]
 fn scenario_39_a_leader_that_is_removed_hands_over() {
     let mut room = Room::of(3);
     room.elect_one(1);
