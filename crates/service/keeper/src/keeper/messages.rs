@@ -173,6 +173,11 @@ impl Primary {
             return Err(BadLetter("a request without a session"));
         }
         let op = OpCode::from_number(op).ok_or(BadLetter("an operation that does not exist"))?;
+        // Recipes take the answer to a sync as proof that the session's timeout has begun anew, and
+        // the replica may crash before its next heartbeat reports the client.
+        if op == OpCode::Sync {
+            service.sessions.hear(session, moment.now);
+        }
         let head = Head::unasked(session, cxid, op, Owner::Link(from));
         match op {
             OpCode::Create

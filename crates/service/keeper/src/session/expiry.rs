@@ -159,6 +159,13 @@ impl Expiry {
         }
     }
 
+    /// Like [`Self::touch`], with the session's present timeout.
+    pub(crate) fn hear(&mut self, session: SessionId, now: Time) {
+        if let Some(timeout) = self.sessions.get(&session).map(|liveness| liveness.timeout) {
+            self.touch(session, timeout, now);
+        }
+    }
+
     /// Gives every session its full time-out from `now` on, where it is. Those whose end was under
     /// way are open again.
     pub(crate) fn begin_anew(&mut self, now: Time) {

@@ -2,7 +2,7 @@
 
 use super::ensemble::{Client, Ensemble};
 use super::harness::{Got, create, request};
-use super::{get, set};
+use super::{get, path, set};
 use base::{SessionId, Time};
 use wire::{ErrorCode, OpCode};
 
@@ -158,6 +158,20 @@ fn sessions_live_by_what_replicas_have_heard() {
     assert_eq!(ensemble[1].tree.ephemerals(silent.id).count(), 0);
     assert_eq!(ensemble[1].keeper.deadline(), None, "a replica ends nothing");
     ensemble.check_agreement();
+}
+
+#[test]
+fn an_answered_sync_renews_the_session_without_a_heartbeat() {
+    let mut ensemble = Ensemble::new();
+    let (silent, syncing) = (ensemble.session(1), ensemble.session(1));
+    ensemble.pass_to(Time::from_millis(5000));
+    ensemble.send(syncing, request(1, OpCode::Sync, path("/")));
+    ensemble.run();
+    ensemble.pass_to(Time::from_millis(9000));
+    ensemble[0].expire();
+    ensemble.run();
+    let lives = |client: Client| ensemble[0].tree.session_timeout(client.id).is_some();
+    assert_eq!((lives(silent), lives(syncing)), (false, true));
 }
 
 #[test]
