@@ -416,7 +416,9 @@ impl Restore for Target<'_> {
     fn snapshot_done(&mut self, zxid: Zxid, trailer: &SnapshotTrailer) -> Result<(), Self::Error> {
         let builder = self.builder.take().unwrap_or_else(|| TreeBuilder::new(self.config));
         let mut tree = builder.finish(zxid)?;
-        match trailer.digest.filter(|digest| digest.version == TxnDigest::VERSION) {
+        // A tree that is still fuzzy has no digest of its own, and its snapshot names the zxid 0.
+        let digest = trailer.digest.filter(|digest| digest.zxid > Zxid::ZERO);
+        match digest.filter(|digest| digest.version == TxnDigest::VERSION) {
             Some(digest) => drop(tree.expect_digest(digest.zxid, digest.tree)),
             // As with a tree that was received, later changes may be in it: digests are compared
             // only from the first one on that agrees.

@@ -8,6 +8,7 @@ use std::path::Path;
 use storage::simulated::SimulatedDisk;
 use storage::{Disk, Outcome, RecoveryOptions};
 use tree::Tree;
+use wire::{TxnDigest, TxnRecord};
 
 const RECENT: RecentLimits = RecentLimits { entries: 500, bytes: 1 << 20 };
 
@@ -64,6 +65,23 @@ fn a_flipped_bit_of_the_only_snapshot_is_refused_with_the_name_of_the_file() {
         let names_it = |refused: &String| refused.contains(&*path.to_string_lossy());
         assert!(refused.as_ref().is_some_and(names_it), "bit {bit}: {refused:?}");
     }
+}
+
+#[test]
+fn a_state_that_was_stored_while_it_was_fuzzy_is_fuzzy_after_a_restart() {
+    let mut received = Tree::new(CONFIG);
+    received.expect_fuzzy();
+    apply(&mut received, &entry(1, "a"));
+    let disk = SimulatedDisk::default();
+    durable(&disk);
+    journal(&disk).install(&received, SNAPSHOT).unwrap();
+
+    let mut tree = recover(&disk, RecoveryOptions::default()).ok().unwrap().tree;
+    // The state may hold later changes, so the next digest need not be the tree's.
+    let (next, digest) = (entry(2, "a"), Some(TxnDigest { version: TxnDigest::VERSION, tree: 1 }));
+    let next = TxnRecord { digest, ..TxnRecord::decode(&next).unwrap() };
+    assert_eq!(tree.last_zxid(), Zxid(1));
+    assert!(tree.apply(&next, &mut |_| {}).digest_mismatch.is_none());
 }
 
 #[test]
