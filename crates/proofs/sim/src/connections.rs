@@ -155,9 +155,10 @@ impl World {
 
     pub(crate) fn server_lost(&mut self, id: u32) -> Step {
         let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
-        link.server_up = false;
+        // If the member has restarted, another connection may have the same id by now.
+        let was_up = std::mem::replace(&mut link.server_up, false);
         let member = link.member;
-        if let Some(connection) = link.connection {
+        if let Some(connection) = link.connection.filter(|_| was_up) {
             self.forget_connection(member, connection);
             self.wake_for_inbox(member);
         }
