@@ -68,19 +68,19 @@ fn a_flipped_bit_of_the_only_snapshot_is_refused_with_the_name_of_the_file() {
 }
 
 #[test]
-fn a_state_that_was_stored_while_it_was_fuzzy_is_fuzzy_after_a_restart() {
+fn a_fuzzy_state_at_zxid_zero_is_still_fuzzy_after_a_restart() {
     let mut received = Tree::new(CONFIG);
     received.expect_fuzzy();
-    apply(&mut received, &entry(1, "a"));
+    apply(&mut received, &entry(0, "a"));
     let disk = SimulatedDisk::default();
     durable(&disk);
     journal(&disk).install(&received, SNAPSHOT).unwrap();
 
     let mut tree = recover(&disk, RecoveryOptions::default()).ok().unwrap().tree;
     // The state may hold later changes, so the next digest need not be the tree's.
-    let (next, digest) = (entry(2, "a"), Some(TxnDigest { version: TxnDigest::VERSION, tree: 1 }));
+    let (next, digest) = (entry(1, "a"), Some(TxnDigest { version: TxnDigest::VERSION, tree: 1 }));
     let next = TxnRecord { digest, ..TxnRecord::decode(&next).unwrap() };
-    assert_eq!(tree.last_zxid(), Zxid(1));
+    assert!(tree.find("/n0").is_some() && tree.last_zxid() == Zxid::ZERO);
     assert!(tree.apply(&next, &mut |_| {}).digest_mismatch.is_none());
 }
 
