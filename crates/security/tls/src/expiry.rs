@@ -1,9 +1,10 @@
 //! When a server's own certificate stops working, and the warning before that.
 
+use crate::identity::parse;
 use der::DateTime;
 use rustls::pki_types::CertificateDer;
 use std::time::Duration;
-use x509_parser::prelude::{FromDer, X509Certificate};
+use x509_parser::prelude::X509Certificate;
 
 /// The validity of that certificate of a chain which ends first.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,8 +25,7 @@ impl Expiry {
         trusted: &[CertificateDer<'_>],
     ) -> Option<Expiry> {
         let all = chain.iter().chain(trusted);
-        let all: Vec<_> =
-            all.filter_map(|der| Some((der, X509Certificate::from_der(der).ok()?.1))).collect();
+        let all: Vec<_> = all.filter_map(|der| Some((der, parse(der)?))).collect();
         let end = |(_, it): &&(_, X509Certificate<'_>)| it.validity().not_after.timestamp();
         let path = std::iter::successors(all.first(), |(_, below)| {
             let issuers = all.iter().filter(|(_, it)| it.subject() == below.issuer());

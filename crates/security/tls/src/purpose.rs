@@ -1,6 +1,7 @@
 //! What a certificate may be used for, by its extensions: the rules of RFC 5280 and of the JDK's
 //! validator, apart from those that [`crate::path`] leaves to its library.
 
+use crate::identity::parse;
 use rustls::{CertificateError, OtherError};
 use std::io;
 use std::sync::Arc;
@@ -144,7 +145,6 @@ pub(crate) fn named_issuers<'c>(
     chain: impl Iterator<Item = &'c [u8]>,
     candidates: impl Iterator<Item = &'c [u8]>,
 ) -> impl Iterator<Item = &'c [u8]> {
-    let parse = |der| X509Certificate::from_der(der).ok().map(|(_, parsed)| parsed);
     let names: Vec<_> =
         chain.filter_map(parse).map(|parsed| parsed.tbs_certificate.issuer).collect();
     candidates.filter(move |der| parse(der).is_some_and(|it| names.contains(it.subject())))

@@ -102,11 +102,11 @@ impl Subject for TotemSubject {
             .expect("the simulated disk does not damage data")
     }
 
-    /// The time after which the token is lost, as a server has it.
     fn has_withdrawn(engine: &mut Replica) -> bool {
         engine.take_warning().is_some()
     }
 
+    /// The time after which the token is lost, as a server has it.
     fn patience(&self) -> Duration {
         self.limits.election_timeout / 2
     }
