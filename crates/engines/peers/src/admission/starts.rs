@@ -57,8 +57,8 @@ impl Starts {
     pub(super) fn advance(&mut self, seen: u64) -> bool {
         let (is_behind, random) = (self.is_before(seen), self.random.take());
         if is_behind || random.is_some() {
-            let last = if is_behind { seen } else { self.own };
-            self.own = following(last) | random.unwrap_or(self.own & RANDOM);
+            let next = if is_behind { later(seen, FORGOTTEN_MAX) } else { later(self.own, 1) };
+            self.own = next | random.unwrap_or(self.own & RANDOM);
         }
         is_behind || random.is_some()
     }
@@ -69,14 +69,17 @@ pub(crate) fn is_same_disk(one: u64, other: u64) -> bool {
     (one ^ other) & DISK == 0
 }
 
-fn following(start: u64) -> u64 {
-    start & DISK | (start & COUNT).saturating_add(RANDOM + 1).min(COUNT)
+fn later(start: u64, by: u64) -> u64 {
+    start & DISK | ((start & COUNT) + by * (RANDOM + 1)).min(COUNT)
 }
 
 fn slot(node: NodeId) -> usize {
     (node.0 % SEEN.len() as u64) as usize
 }
 
+/// How far the count jumps when an old copy is detected. Other peers may have seen later starts than
+/// the first witness. The member's readmission covers those too, so they must not suspend it again.
+const FORGOTTEN_MAX: u64 = 1024;
 const DISK: u64 = 0xffff_ff00_0000_0000;
 const COUNT: u64 = 0x0000_00ff_ffff_0000;
 const RANDOM: u64 = 0xffff;

@@ -183,6 +183,33 @@ fn an_old_copy_of_a_disk_counts_as_lost() {
     room.assert_all(&["a", "b"]);
 }
 
+/// Member 2 has seen starts of member 3 that the others have not.
+#[test]
+fn a_readmitted_member_keeps_its_vote_when_it_meets_another_witness() {
+    let mut room = founded(&[1, 2, 3, 4, 5]);
+    room.crash(3);
+    let copy = room.disks[&3].clone();
+    room.start(3);
+    room.run(ms(500));
+    [1, 3, 4, 5].into_iter().for_each(|id| room.crash(id));
+    for _ in 0..5 {
+        room.start(3);
+        room.run(ms(500));
+        room.crash(3);
+    }
+    room.start(3);
+    room.crash(2);
+    room.lose_disk(3);
+    room.disks.insert(3, copy);
+    [1, 3, 4, 5].into_iter().for_each(|id| room.start(id));
+    room.elect();
+    room.run(ms(2000));
+    [3, 4, 5].into_iter().for_each(|id| room.crash(id));
+    [2, 3].into_iter().for_each(|id| room.start(id));
+    room.run(ms(10_000));
+    assert!(room.primary().is_some());
+}
+
 #[test]
 fn a_member_of_another_ensemble_is_refused_and_both_sides_say_why() {
     let mut other = prepared(&[1, 2, 3]).seeded(99);
