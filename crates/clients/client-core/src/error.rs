@@ -65,6 +65,14 @@ pub enum Error {
         /// The limit in bytes.
         limit: usize,
     },
+    /// The answer to a read is larger than this client accepts.
+    #[error("an answer of {size} bytes is too large: the client's limit is {limit}")]
+    ReplyTooLarge {
+        /// The frame's size in bytes.
+        size: usize,
+        /// The limit in bytes.
+        limit: usize,
+    },
     /// Too many requests or watchers are outstanding; nothing was sent.
     #[error("too many requests or watchers are outstanding")]
     Overloaded,

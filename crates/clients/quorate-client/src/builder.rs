@@ -179,7 +179,7 @@ impl Builder {
 
     /// The servers' `jute.maxbuffer` in bytes, for requests and for answers. Default: 1,048,575. If
     /// it is larger than theirs, they close the connection at a request that is too large; if it is
-    /// smaller, the client does so at such an answer.
+    /// smaller, a read with such an answer fails with [`Error::ReplyTooLarge`].
     pub fn frame_size_max(mut self, bytes: usize) -> Self {
         self.reply_size_max_bytes = bytes;
         self.with(|config| config.frame_size_max_bytes = bytes)

@@ -14,8 +14,8 @@ use crate::status::Status;
 use crate::watch::Notifier;
 use base::Time;
 use client_core::{
-    Config, Ctx, Host, Input, LinkId, News, Output, RecipeId, Recipes, Reply, Session, State,
-    WatcherId,
+    Config, Ctx, FrameError, Host, Input, LinkId, News, Output, RecipeId, Recipes, Reply, Session,
+    State, WatcherId,
 };
 use sasl::{Credentials, Initiator};
 use std::collections::{BTreeMap, HashMap};
@@ -363,7 +363,12 @@ impl Driver {
             match link.incoming.frames.next_frame() {
                 Ok(Some(frame)) => self.give(Input::Received { link: id, frame }),
                 Ok(None) if outcome.is_ok() => return,
-                Ok(None) | Err(_) => return self.lose_link(),
+                Ok(None) => return self.lose_link(),
+                Err(FrameError { length, limit }) => {
+                    let Ok(size) = usize::try_from(length) else { return self.lose_link() };
+                    self.link = None;
+                    self.give(Input::Oversized { link: id, size, limit });
+                }
             }
         }
     }

@@ -98,6 +98,14 @@ pub enum Error {
         /// The limit in bytes.
         limit: usize,
     },
+    /// The answer to a read is larger than [`Builder::frame_size_max`](crate::Builder::frame_size_max).
+    #[error("an answer of {size} bytes is too large: the client's jute.maxbuffer is {limit}")]
+    ReplyTooLarge {
+        /// The answer's size in bytes.
+        size: usize,
+        /// The limit in bytes.
+        limit: usize,
+    },
     /// The server's answer cannot be read. A write was done.
     #[error("the server's answer cannot be read")]
     BadReply,
@@ -160,6 +168,7 @@ impl Error {
             | Error::InvalidPath(_)
             | Error::InvalidArgument(_)
             | Error::TooLarge { .. }
+            | Error::ReplyTooLarge { .. }
             | Error::BadReply
             | Error::LockDoubtful
             | Error::LockDeleted
@@ -245,6 +254,7 @@ impl From<client_core::Error> for Error {
             Core::InvalidPath(path) => Error::InvalidPath(path),
             Core::InvalidArgument(what) => Error::InvalidArgument(what),
             Core::TooLarge { size, limit } => Error::TooLarge { size, limit },
+            Core::ReplyTooLarge { size, limit } => Error::ReplyTooLarge { size, limit },
             Core::Overloaded => Error::Overloaded,
             Core::BadReply => Error::BadReply,
         }

@@ -166,3 +166,12 @@ pub async fn a_slow_consumer_gets_the_difference(place: Place) {
     client.close().await;
     other.close().await;
 }
+
+pub async fn a_node_above_the_limit_of_the_client_is_named_as_the_cause(place: Place) {
+    place.client().await.create("/large", vec![0; 5000]).await.unwrap();
+    let client = place.builder().frame_size_max(2000).connect().await.unwrap();
+    let read = client.get("/large").await;
+    assert!(matches!(read, Err(Error::ReplyTooLarge { limit: 2000, .. })), "{read:?}");
+    assert_eq!(client.cache("/large").await.err(), read.err());
+    assert!(client.exists("/large").await.unwrap().is_some());
+}

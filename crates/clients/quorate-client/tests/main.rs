@@ -108,6 +108,7 @@ const SCENARIOS: &[(&str, Scenario)] = scenarios![
     groups::members_see_each_other_come_and_go,
     groups::a_name_waits_for_its_former_session,
     caches::a_cache_follows_the_tree,
+    caches::a_node_above_the_limit_of_the_client_is_named_as_the_cause,
     caches::a_cache_catches_up_after_a_lost_connection,
     caches::what_may_not_be_read_is_not_there,
     caches::a_slow_consumer_gets_the_difference,

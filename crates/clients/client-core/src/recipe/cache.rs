@@ -110,9 +110,8 @@ pub struct Cache {
 /// The numbers of the requests that are not about one node.
 const WATCH: u32 = u32::MAX;
 const SYNC: u32 = u32::MAX - 1;
-/// How often a read may fail by lost connections, after the session has tried it some times. A node
-/// that is too large for this client breaks every connection.
-const LOSSES_MAX: u32 = 3;
+/// How often a node is read again because the answer is older than its event.
+const STALE_READS_MAX: u32 = 3;
 
 impl Cache {
     /// A cache of the nodes at this path. The node need not exist.
@@ -280,16 +279,17 @@ impl Cache {
                 self.missing(n, &question);
                 self.note(question.path, question.since, question.since, None);
             }
-            Err(Error::Refused(ErrorCode::ThrottledOp)) => self.questions.again(n),
-            Err(Error::ConnectionLost) if question.losses < LOSSES_MAX => self.questions.again(n),
+            Err(Error::Refused(ErrorCode::ThrottledOp) | Error::ConnectionLost) => {
+                self.questions.again(n, false);
+            }
             Ok(_) => fail(Error::BadReply, out),
             Err(error) => fail(error, out),
         }
     }
 
     fn read(&mut self, n: u32, question: &Question, data: Option<Bytes>, stat: Stat) {
-        if stat.mzxid < question.zxid && question.losses < LOSSES_MAX {
-            return self.questions.again(n);
+        if stat.mzxid < question.zxid && question.stale_reads < STALE_READS_MAX {
+            return self.questions.again(n, true);
         }
         self.zxid = self.zxid.max(stat.mzxid);
         let path = Arc::clone(&question.path);

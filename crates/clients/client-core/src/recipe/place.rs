@@ -64,7 +64,8 @@ enum Stage {
     Entering,
     /// The folder is missing, and is created when the children were asked for in vain.
     Homeless,
-    /// Nobody knows whether the node was created. The first list may be older than it.
+    /// Nobody knows whether the node was created. Only a list that was asked for after a successful
+    /// sync shows it.
     Searching {
         is_synced: bool,
     },
@@ -192,15 +193,26 @@ impl Place {
         };
         match self.stage {
             Stage::Homeless => self.make_folder(out),
-            Stage::Searching { is_synced: false } => {
-                self.stage = Stage::Searching { is_synced: true };
-                let path = self.line.folder().to_owned();
-                out.push(Step::Ask(ask::SYNC, Request::Sync { path }));
-                self.look(out);
-            }
+            Stage::Searching { is_synced: false } => self.sync(out),
             Stage::Searching { is_synced: true } => self.search(&names.unwrap_or_default(), out),
             Stage::Waiting => self.compare(&names.unwrap_or_default(), out),
             Stage::Entering | Stage::Holding | Stage::Leaving | Stage::Over => {}
+        }
+    }
+
+    fn sync(&self, out: &mut Vec<Step>) {
+        out.push(Step::Ask(ask::SYNC, Request::Sync { path: self.line.folder().to_owned() }));
+    }
+
+    fn synced(&mut self, outcome: Result<Reply, Error>, out: &mut Vec<Step>) {
+        match outcome {
+            Ok(_) => {
+                self.stage = Stage::Searching { is_synced: true };
+                self.look(out);
+            }
+            // A leader without a quorum answers reads but no sync, and may yet commit the create.
+            Err(Error::ConnectionLost | Error::Refused(ErrorCode::ThrottledOp)) => self.sync(out),
+            Err(error) => self.fail(error.into(), out),
         }
     }
 
@@ -352,6 +364,9 @@ impl Recipe for Place {
             Fact::Begun => self.enter(out),
             Fact::Answered(ask::CREATE, outcome) => self.created(outcome, out),
             Fact::Answered(ask::LIST, outcome) => self.listed(outcome, out),
+            Fact::Answered(ask::SYNC, outcome) if self.stage != Stage::Over => {
+                self.synced(outcome, out);
+            }
             Fact::Answered(ask::DELETE, outcome) => self.deleted(outcome, out),
             Fact::Answered(ask::RIVAL, outcome) if self.stage == Stage::Waiting => match outcome {
                 Ok(_) => {}

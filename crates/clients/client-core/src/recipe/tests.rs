@@ -95,6 +95,32 @@ fn a_number_that_is_none_is_given_back() {
     assert_eq!(steps, [Step::Tell(News::Failed(Loss::Exhausted)), Step::Over]);
 }
 
+/// The first create may still be waiting for a quorum, and a second node would never be deleted.
+#[test]
+fn a_node_is_not_created_again_before_a_sync_has_succeeded() {
+    let line = Line::new("/l", Layout::Curator, Role::Lock, 7);
+    let mut place = Place::new(line, Bytes::new(), open());
+    let mut steps = Vec::new();
+    place.handle(Fact::Begun, &mut steps);
+    let (mut creates, mut syncs) = (0, 0);
+    while syncs < 10 {
+        let Step::Ask(n, request) = steps.remove(0) else { panic!("{steps:?}") };
+        let outcome = match request {
+            Request::Write(_) => {
+                creates += 1;
+                Err(Error::Unknown)
+            }
+            Request::Sync { .. } => {
+                syncs += 1;
+                Err(Error::ConnectionLost)
+            }
+            _ => Ok(Reply::Children(std::iter::empty::<String>().collect())),
+        };
+        place.handle(Fact::Answered(n, outcome), &mut steps);
+    }
+    assert_eq!(creates, 1);
+}
+
 #[test]
 fn nobody_holds_it_twice_and_nobody_is_forgotten() {
     let marks = run(4000, 400, Alone::default);

@@ -70,6 +70,15 @@ pub enum Input {
         /// The number of the connection.
         link: LinkId,
     },
+    /// The host has closed a connection because the next frame on it is too large.
+    Oversized {
+        /// The number of the connection.
+        link: LinkId,
+        /// The frame's size in bytes.
+        size: usize,
+        /// The host's limit in bytes.
+        limit: usize,
+    },
     /// A whole frame has come from the server.
     Received {
         /// The connection that it came on.
@@ -453,6 +462,7 @@ impl Session {
             | Error::InvalidPath(_)
             | Error::InvalidArgument(_)
             | Error::TooLarge { .. }
+            | Error::ReplyTooLarge { .. }
             | Error::Overloaded
             | Error::BadReply => State::Closed,
         };
@@ -471,6 +481,12 @@ impl Machine for Session {
             Input::TimerExpired => self.tick(now, out),
             Input::Login { user, login } => self.login = Some(Exchange::new(user, login)),
             Input::Connected { link } => self.open(now, link, out),
+            Input::Oversized { link, size, limit } => {
+                if self.link() == Some(link) {
+                    self.fail_oldest_read(Error::ReplyTooLarge { size, limit }, out);
+                    self.lose_link(now, out);
+                }
+            }
             Input::ConnectFailed { link } | Input::Disconnected { link } => {
                 if self.link() == Some(link) {
                     self.lose_link(now, out);

@@ -288,6 +288,14 @@ impl Session {
         }
     }
 
+    /// Fails the request whose answer is next, if it is a read. Sending it again would break every
+    /// later connection too.
+    pub(super) fn fail_oldest_read(&mut self, error: Error, out: &mut Vec<Output>) {
+        if let Some(sent) = self.in_flight.pop_front_if(|sent| matches!(sent.work, Work::Read(_))) {
+            self.settle(&sent, Err(error), out);
+        }
+    }
+
     /// Settles what was in flight on a link that is lost; what may be sent again goes back.
     pub(super) fn settle_in_flight(&mut self, out: &mut Vec<Output>) {
         self.auths_in_flight.clear();

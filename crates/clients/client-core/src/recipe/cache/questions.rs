@@ -46,8 +46,8 @@ pub(super) struct Question {
     pub(super) zxid: i64,
     /// Whether the nodes below are to be visited as well.
     pub(super) walks: bool,
-    /// How often the session gave it up.
-    pub(super) losses: u32,
+    /// How often its answer was older than its event.
+    pub(super) stale_reads: u32,
 }
 
 /// How many requests are under way at most.
@@ -90,9 +90,9 @@ impl Questions {
         } else {
             let (key, path, event) = (Arc::clone(path), Arc::clone(path), since.event);
             let stage = Stage::Queued;
-            let (is_new, zxid, walks, losses) = (false, 0, false, 0);
+            let (is_new, zxid, walks, stale_reads) = (false, 0, false, 0);
             let question =
-                Question { path, what, stage, since, event, is_new, zxid, walks, losses };
+                Question { path, what, stage, since, event, is_new, zxid, walks, stale_reads };
             let n = if let Some(n) = self.free.pop() {
                 self.all[index(n)] = question;
                 n
@@ -184,10 +184,10 @@ impl Questions {
     }
 
     /// The answer did not serve: the question is asked again.
-    pub(super) fn again(&mut self, n: u32) {
+    pub(super) fn again(&mut self, n: u32, is_stale: bool) {
         let question = &mut self.all[index(n)];
         question.stage = Stage::Queued;
-        question.losses += 1;
+        question.stale_reads += u32::from(is_stale);
         self.queue.push_back(n);
     }
 
@@ -195,7 +195,7 @@ impl Questions {
     pub(super) fn settle(&mut self, n: u32, is_watched: bool) {
         let question = &mut self.all[index(n)];
         question.stage = if is_watched { Stage::Watching } else { Stage::Moot };
-        question.losses = 0;
+        question.stale_reads = 0;
         self.walking -= usize::from(std::mem::take(&mut question.walks));
         let (since, path, what) = (question.since, Arc::clone(&question.path), question.what);
         self.uncount(since);

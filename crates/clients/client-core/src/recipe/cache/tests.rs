@@ -181,6 +181,18 @@ impl Judge for Copies {
     }
 }
 
+/// An overloaded server lets reads time out again and again, while the session lives.
+#[test]
+fn a_cache_outlasts_any_number_of_lost_connections() {
+    let mut cache = Cache::new(ROOT, Depth::Node, Watching::Apart);
+    let mut steps = Vec::new();
+    cache.handle(Fact::Begun, &mut steps);
+    for _ in 0..100 {
+        let Step::Ask(n, _) = steps.remove(0) else { panic!("it gave up") };
+        cache.handle(Fact::Answered(n, Err(crate::Error::ConnectionLost)), &mut steps);
+    }
+}
+
 #[test]
 fn a_cache_ends_equal_to_the_tree_and_no_node_goes_back_in_time() {
     for depth in [Depth::Subtree, Depth::Children, Depth::Node] {
