@@ -437,10 +437,8 @@ impl World {
                 if let Happened::SessionUpgraded { .. } = event {
                     self.reached.upgrades += 1;
                 }
-                if let Happened::SessionExpired { session, .. } = event
-                    && self.ledger.opened(session.0).is_none()
-                {
-                    self.check_expiry(member, session.0)?;
+                if let Happened::SessionExpired { session, .. } = event {
+                    self.check_decided_expiry(member, session.0)?;
                 }
                 self.happened(member, &event)
             }

@@ -17,8 +17,27 @@ pub(crate) struct Contact {
 }
 
 impl World {
+    /// A member has decided that a session is over. The client's silence counts now: a leader whose
+    /// window is full appends the entry much later, and may read from the client in between.
+    pub(crate) fn check_decided_expiry(&mut self, member: usize, session: i64) -> Step {
+        if self.ledger.opened(session).is_none() {
+            return self.check_expiry(member, session); // a local session ends without an entry
+        }
+        self.check_silence(member, session)?;
+        if let Some(host) = &mut self.sites[member].host
+            && !self.options.orders_requests()
+        {
+            host.contacts.remove(&session);
+        }
+        Ok(())
+    }
+
     pub(crate) fn check_expiry(&self, member: usize, session: i64) -> Step {
         self.check_peace(session)?;
+        self.check_silence(member, session)
+    }
+
+    fn check_silence(&self, member: usize, session: i64) -> Step {
         if self.options.orders_requests() {
             return Ok(()); // this member need not be the one that has decided it
         }
