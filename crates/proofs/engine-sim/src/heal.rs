@@ -164,10 +164,14 @@ impl<S: Subject> World<S> {
             }
         }
         let frontier = self.judge.frontier();
+        // A replica that has missed a change of leader has not converged: it must still move.
+        let is_primary =
+            |node| self.members.iter().any(|m| m.host.node == node && leads(m.host.view));
         let agrees = |member: &usize| {
             let host = &self.members[*member].host;
-            host.state.chain == frontier
-                && matches!(host.view, Some(View::Primary { .. } | View::Replica { .. }))
+            let follows =
+                matches!(host.view, Some(View::Replica { primary }) if is_primary(primary));
+            host.state.chain == frontier && (follows || leads(host.view))
         };
         let slowest = serving.iter().map(|member| self.members[*member].host.state.last).min();
         let applied = slowest.unwrap_or(Zxid::ZERO).min(progress.backlog);
