@@ -222,6 +222,9 @@ impl Site {
     pub(crate) fn synced(&mut self) {
         if self.installing.is_none() {
             self.durable = self.tip;
+        } else if self.slots.as_ref().is_some_and(|slots| slots.votes.is_some()) {
+            // A vote from just before the state is durable now, and stays after the state.
+            self.replaced = self.tip;
         }
         if let Some(slots) = &self.slots {
             (self.epochs.held.0, self.uncut) = (slots.term, None);
