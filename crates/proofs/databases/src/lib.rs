@@ -1,6 +1,11 @@
 //! Real database servers, each with a folder of its own. They listen on a socket in this folder alone,
 //! and end with their [`Server`], or with this process if that is killed.
 
+mod bouncer;
+mod standby;
+
+pub use bouncer::Bouncer;
+
 use anyhow::{Context, Result, ensure};
 use rustix::process::{Pid, Signal, geteuid, kill_process};
 use std::fs;
@@ -17,6 +22,8 @@ pub enum Kind {
     Postgres,
     /// As Debian has it.
     MariaDb,
+    /// From `.ci/install --full`.
+    MySql,
 }
 
 /// A database server of its own.
@@ -48,9 +55,7 @@ impl Server {
     /// # Errors
     /// If it is not installed.
     pub fn new(kind: Kind, settings: &[&str]) -> Result<Server> {
-        let template = template(kind)?;
-        let directory = tempfile::Builder::new().prefix("quorate-db-").tempdir()?;
-        fs::set_permissions(directory.path(), fs::Permissions::from_mode(0o755))?;
+        let (template, directory) = (template(kind)?, directory()?);
         let copy = Command::new("cp")
             .args(["-a", "--reflink=auto"])
             .arg(&template)
@@ -71,7 +76,7 @@ impl Server {
                 "-c".to_owned(),
                 format!("port={port}"),
             ],
-            Kind::MariaDb => vec![
+            Kind::MariaDb | Kind::MySql => vec![
                 "--skip-networking=0".to_owned(),
                 "--bind-address=127.0.0.1".to_owned(),
                 format!("--port={port}"),
@@ -121,8 +126,8 @@ impl Server {
                     .arg(&data);
                 command
             }
-            Kind::MariaDb => {
-                let mut command = as_its_user(Path::new(MARIADB));
+            Kind::MariaDb | Kind::MySql => {
+                let mut command = as_its_user(&mysqld(self.kind)?);
                 command.arg("--no-defaults").args(MARIADB_SETTINGS);
                 if geteuid().is_root() {
                     command.arg("--user=root");
@@ -153,7 +158,7 @@ impl Server {
     pub fn socket(&self) -> PathBuf {
         match self.kind {
             Kind::Postgres => self.data(),
-            Kind::MariaDb => self.data().join("socket"),
+            Kind::MariaDb | Kind::MySql => self.data().join("socket"),
         }
     }
 
@@ -166,7 +171,7 @@ impl Server {
                 let place = format!("host={} port={port}", data.display());
                 format!("{place} user={POSTGRES_USER} dbname={database}")
             }
-            Kind::MariaDb => {
+            Kind::MariaDb | Kind::MySql => {
                 format!("mysql://root@localhost/{database}?socket={}", self.socket().display())
             }
         }
@@ -184,7 +189,7 @@ impl Server {
                 let place = format!("-h {} -p {}", data.display(), self.port);
                 format!("{program} -X -A -t -U {POSTGRES_USER} {place} -c")
             }
-            Kind::MariaDb => {
+            Kind::MariaDb | Kind::MySql => {
                 let socket = self.socket();
                 format!("mariadb --no-defaults -N -u root -S {} -e", socket.display())
             }
@@ -262,7 +267,7 @@ pub fn keep_to(process: u32, cores: &str) -> Result<()> {
 fn template(kind: Kind) -> Result<PathBuf> {
     let version = match kind {
         Kind::Postgres => Command::new(postgres_programs()?.join("postgres")).arg("-V").output(),
-        Kind::MariaDb => Command::new(MARIADB).arg("--version").output(),
+        Kind::MariaDb | Kind::MySql => Command::new(mysqld(kind)?).arg("--version").output(),
     };
     let version = version.with_context(|| format!("{kind:?} is not installed"))?;
     let version = String::from_utf8(version.stdout)?;
@@ -297,6 +302,15 @@ fn template(kind: Kind) -> Result<PathBuf> {
             }
             command
         }
+        Kind::MySql => {
+            let mut command = Command::new(mysqld(kind)?);
+            command.args(["--no-defaults", "--initialize-insecure", "--innodb-log-file-size=16M"]);
+            command.arg(format!("--datadir={}", data.display()));
+            if geteuid().is_root() {
+                command.arg("--user=root");
+            }
+            command
+        }
     };
     let output = command.output()?;
     ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
@@ -305,6 +319,20 @@ fn template(kind: Kind) -> Result<PathBuf> {
         ensure!(place.exists(), "{}: {error}", place.display());
     }
     Ok(place)
+}
+
+fn directory() -> Result<TempDir> {
+    let directory = tempfile::Builder::new().prefix("quorate-db-").tempdir()?;
+    fs::set_permissions(directory.path(), fs::Permissions::from_mode(0o755))?;
+    Ok(directory)
+}
+
+fn mysqld(kind: Kind) -> Result<PathBuf> {
+    Ok(if kind == Kind::MySql {
+        test_env::cache()?.join("mysql/bin/mysqld")
+    } else {
+        MARIADB.into()
+    })
 }
 
 /// Where Debian keeps the programs of the newest release.
@@ -333,7 +361,7 @@ fn postgres_user() -> Result<Option<(u32, u32)>> {
 fn as_its_user(program: &Path) -> Command {
     let mut command = Command::new("setpriv");
     command.args(["--pdeathsig", "KILL"]);
-    if geteuid().is_root() && program.starts_with(POSTGRES) {
+    if geteuid().is_root() && (program.starts_with(POSTGRES) || program.ends_with("pgbouncer")) {
         command.args(["--reuid", POSTGRES_USER, "--regid", POSTGRES_USER, "--init-groups"]);
     }
     command.arg(program);
@@ -344,8 +372,9 @@ const POSTGRES: &str = "/usr/lib/postgresql";
 const POSTGRES_PORT: u16 = 5432;
 const POSTGRES_USER: &str = "postgres";
 const MARIADB: &str = "/usr/sbin/mariadbd";
-const MARIADB_SETTINGS: [&str; 6] = [
+const MARIADB_SETTINGS: [&str; 7] = [
     "--skip-networking",
+    "--loose-mysqlx=0",
     "--innodb-log-file-size=16M",
     "--innodb-buffer-pool-size=64M",
     "--innodb-flush-method=nosync",

@@ -4,13 +4,16 @@
 //! Each transfer notes its name in both databases, with the money. So the databases say what has
 //! happened, and every answer that a teller was given can be held against them.
 
+mod front;
+
 use crate::ensemble::Ensemble;
 use crate::partitions::config;
-use crate::servers::Kind;
+use crate::servers::{Kind, free_port};
 use crate::signals::signal;
 use anyhow::{Context, Result, bail, ensure};
 use base::Rng;
 use databases::{Kind as Software, Server};
+use front::Front;
 use quorate_client::Client;
 use quorate_tx::{Coordinator, Error, MariaDb, Postgres};
 use rustix::process::Signal;
@@ -39,6 +42,15 @@ pub struct Report {
     pub recovery: Duration,
 }
 
+/// What moves the money.
+#[derive(Clone, Copy, Debug)]
+pub enum Tellers<'a> {
+    /// This program, which calls [`tell`].
+    Rust(&'a Path),
+    /// The Python client, through two servers of the API and PgBouncer. PostgreSQL fails over too.
+    Python,
+}
+
 /// What a teller says of a transfer.
 struct Told {
     transfer: String,
@@ -51,23 +63,30 @@ struct Bank {
     mariadb: Server,
     ensemble: Ensemble,
     tellers: Vec<Child>,
+    /// The program of Rust tellers, or what Python tellers need.
     program: std::path::PathBuf,
+    front: Option<Front>,
     told: Sender<Told>,
     hired: usize,
 }
 
-/// Runs a bank for this time. `program` becomes a teller: see [`tell`].
+/// Runs a bank for this time.
 ///
 /// # Errors
 /// If money is lost or made, an answer was wrong, or something stays in doubt.
-pub fn run(program: &Path, time: Duration, seed: u64) -> Result<Report> {
+pub fn run(tellers: Tellers<'_>, time: Duration, seed: u64) -> Result<Report> {
     let mut rng = Rng::new(seed);
     let (told, answers) = channel();
-    let mut bank = Bank::open(program, told)?;
+    let mut bank = Bank::open(tellers, told)?;
     let (end, mut faults) = (Instant::now() + time, 0);
-    while Instant::now() < end {
+    while Instant::now() < end || faults < FAULTS_MIN {
         thread::sleep(Duration::from_millis(rng.between(100, 1_500)));
-        bank.strike(&mut rng)?;
+        match &mut bank.front {
+            Some(front) if faults % 2 == 1 => {
+                front.strike(faults / 2, &mut bank.postgres, &mut rng)?
+            }
+            _ => bank.strike(&mut rng)?,
+        }
         faults += 1;
     }
     bank.tellers.iter().try_for_each(|teller| signal(teller, Signal::CONT))?;
@@ -78,7 +97,8 @@ pub fn run(program: &Path, time: Duration, seed: u64) -> Result<Report> {
         teller.kill()?;
         teller.wait()?;
     }
-    let recovered = bank.recover();
+    let recovered =
+        bank.front.as_ref().map_or_else(|| bank.recover(), |front| front.recover(RECOVERY_MAX));
     let recovery = calm.elapsed();
     // What the databases have says more than a transaction that is left.
     let report = bank.judge(&answers)?;
@@ -87,8 +107,10 @@ pub fn run(program: &Path, time: Duration, seed: u64) -> Result<Report> {
 }
 
 impl Bank {
-    fn open(program: &Path, told: Sender<Told>) -> Result<Bank> {
-        let postgres = Server::start(Software::Postgres, &[])?;
+    fn open(kind: Tellers<'_>, told: Sender<Told>) -> Result<Bank> {
+        let mut postgres = Server::new(Software::Postgres, &[])?;
+        postgres.listen_at(free_port()?);
+        postgres.start_again()?;
         let mariadb = Server::start(Software::MariaDb, &[])?;
         let accounts = "CREATE TABLE accounts (id INT PRIMARY KEY, balance INT NOT NULL)";
         let transfers = "CREATE TABLE transfers (name VARCHAR(60) PRIMARY KEY)";
@@ -102,8 +124,15 @@ impl Bank {
         let mut ensemble = Ensemble::new(&[Kind::QUORATE, Kind::QUORATE, Kind::QUORATE], config())?;
         ensemble.start_all()?;
         ensemble.wait_for_all()?;
-        let (tellers, program) = (Vec::new(), program.to_owned());
-        let mut bank = Bank { postgres, mariadb, ensemble, tellers, program, told, hired: 0 };
+        let (tellers, program, front) = (Vec::new(), std::path::PathBuf::new(), None);
+        let mut bank =
+            Bank { postgres, mariadb, ensemble, tellers, program, front, told, hired: 0 };
+        match kind {
+            Tellers::Rust(program) => program.clone_into(&mut bank.program),
+            Tellers::Python => {
+                bank.front = Some(Front::start(&bank.servers(), &bank.postgres, &bank.mariadb)?)
+            }
+        }
         for _ in 0..TELLERS {
             let teller = bank.hire()?;
             bank.tellers.push(teller);
@@ -118,13 +147,13 @@ impl Bank {
 
     fn hire(&mut self) -> Result<Child> {
         self.hired += 1;
-        let mut teller = Command::new(&self.program)
-            .args(["--teller", &self.hired.to_string(), &self.servers()])
-            .arg(self.postgres.parameters("postgres"))
-            .arg(self.mariadb.parameters("bank"))
-            .stdout(Stdio::piped())
-            .stderr(Stdio::null())
-            .spawn()?;
+        let mut teller = Command::new(&self.program);
+        teller.args(["--teller", &self.hired.to_string(), &self.servers()]);
+        teller.args([self.postgres.parameters("postgres"), self.mariadb.parameters("bank")]);
+        if let Some(front) = &self.front {
+            teller = front.teller(self.hired, &self.mariadb)?;
+        }
+        let mut teller = teller.stdout(Stdio::piped()).stderr(Stdio::null()).spawn()?;
         let lines = BufReader::new(teller.stdout.take().context("no output")?).lines();
         let told = self.told.clone();
         thread::spawn(move || {
@@ -287,6 +316,15 @@ pub async fn tell(number: u64, servers: &str, postgres: &str, mariadb: &str) -> 
     Ok(())
 }
 
+impl Drop for Bank {
+    fn drop(&mut self) {
+        for teller in &mut self.tellers {
+            let _ = teller.kill();
+            let _ = teller.wait();
+        }
+    }
+}
+
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Report { committed, aborted, unanswered, faults, recovery } = self;
@@ -300,6 +338,8 @@ impl fmt::Display for Report {
 
 const ACCOUNTS: i64 = 20;
 const TELLERS: usize = 4;
+/// So that even a short run has each kind of fault of the servers.
+const FAULTS_MIN: usize = 6;
 /// Others finish the transfers of a lost teller after this time.
 const SESSION: Duration = Duration::from_secs(4);
 /// After a session has ended, nothing may stay in doubt for longer than a sweep takes.

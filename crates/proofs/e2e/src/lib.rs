@@ -45,6 +45,7 @@ pub mod servers;
 pub mod shrink;
 pub mod signals;
 pub mod tree;
+pub mod tx_server;
 mod unbegun;
 pub mod volume;
 mod waking;

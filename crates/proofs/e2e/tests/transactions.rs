@@ -1,78 +1,176 @@
-//! Transactions over real databases: money that must not get lost, and clients in Python.
+//! Transactions over real databases: money that must not get lost, clients in Python, and operators.
 
 use anyhow::{Context, Result, ensure};
 use databases::{Kind as Software, Server as Database};
-use e2e::bank;
-use e2e::servers::{Config, Kind, Server, cache, free_port, number_from, ours, repository};
-use e2e::signals::signal;
-use rustix::process::Signal;
+use e2e::bank::{self, Tellers};
+use e2e::servers::{Config, Kind, Server, cache, free_port, number_from, ours};
+use e2e::tx_server::{TxServer, python};
 use std::path::Path;
-use std::process::{Command, Stdio};
-use std::time::Duration;
+use std::process::Command;
+use std::time::{Duration, Instant};
 
-#[test]
-#[ignore = "needs databases"]
-fn no_money_is_lost_while_everything_fails() -> Result<()> {
-    let time = Duration::from_secs(number_from("E2E_BANK_SECONDS", 15));
-    let report =
-        bank::run(Path::new(env!("CARGO_BIN_EXE_bank")), time, number_from("E2E_SEED", 1))?;
+fn run_bank(tellers: Tellers<'_>, seconds: u64) -> Result<()> {
+    let time = Duration::from_secs(number_from("E2E_BANK_SECONDS", seconds));
+    let report = bank::run(tellers, time, number_from("E2E_SEED", 1))?;
     eprintln!("{report}");
     ensure!(report.committed > 100 && report.faults > 5, "{report}");
     Ok(())
 }
 
-/// The API and the commands, as people in other languages use them.
 #[test]
 #[ignore = "needs databases"]
-fn python_s_drivers_take_part() -> Result<()> {
-    let postgres = Database::start(Software::Postgres, &[])?;
-    let mariadb = Database::start(Software::MariaDb, &[])?;
-    let table = "CREATE TABLE accounts (id INT PRIMARY KEY, balance INT NOT NULL)";
-    let row = "INSERT INTO accounts VALUES (1, 100)";
-    postgres.run(table)?;
-    postgres.run(row)?;
-    mariadb.run(&format!("CREATE DATABASE shop; USE shop; {table}; {row}"))?;
-    let ensemble = Server::start(Kind::QUORATE, Config::default())?;
-    let folder = tempfile::tempdir()?;
-    let (file, port) = (folder.path().join("databases"), free_port()?);
-    let (socket, shop) = (postgres.socket(), mariadb.parameters("shop"));
-    let socket = socket.to_str().context("a name")?.replace('/', "%2F");
-    std::fs::write(&file, format!("bank postgres://postgres@{socket}/postgres\nshop {shop}\n"))?;
-    let place = ["--server", &ensemble.address().to_string(), "--databases"].map(str::to_owned);
-    let api = format!("127.0.0.1:{port}");
-    let mut server = ours("tx")?;
-    server.arg("serve").args(&place).arg(&file).args(["--http", &api]);
-    let mut server = server.stderr(Stdio::null()).spawn()?;
-    let python = cache()?.join("drivers/bin/python");
-    let status = Command::new(&python)
-        .arg(repository().join("interop/transactions"))
-        .args([&api, &postgres.parameters("postgres"), &mariadb.socket().display().to_string()])
-        .status()
-        .with_context(|| format!("{}: run .ci/install", python.display()))?;
-    signal(&server, Signal::TERM)?;
-    server.wait()?;
-    ensure!(status.success(), "{status}");
-    let tx = |words: &[&str]| -> Result<(bool, String)> {
-        let output = ours("tx")?.args(words).args(&place).arg(&file).output()?;
-        let text = [output.stdout, output.stderr].concat();
-        Ok((output.status.success(), String::from_utf8(text)?))
-    };
-    let (is_clean, text) = tx(&["list"])?;
-    ensure!(is_clean && text.starts_with("nothing is in doubt\n"), "{text}");
-    ensure!(text.contains("bank: fsync = off"), "{text}");
+fn no_money_is_lost_while_everything_fails() -> Result<()> {
+    run_bank(Tellers::Rust(Path::new(env!("CARGO_BIN_EXE_bank"))), 15)
+}
 
-    // One that the ensemble has never seen: nobody but a person may decide it.
-    let domain = ours("shell")?.args(["-server", &place[1], "get", "/quorate/tx"]).output()?;
+#[test]
+#[ignore = "needs databases"]
+fn no_money_is_lost_through_the_python_client() -> Result<()> {
+    run_bank(Tellers::Python, 20)
+}
+
+#[test]
+#[ignore = "needs databases; slow"]
+fn no_money_is_lost_through_the_python_client_in_ten_minutes() -> Result<()> {
+    run_bank(Tellers::Python, 600)
+}
+
+/// A bank, a shop and an ensemble.
+struct Setting {
+    postgres: Database,
+    shop: Database,
+    ensemble: Server,
+    /// Where the Python programs run a service.
+    service: u16,
+}
+
+impl Setting {
+    fn start(kind: Software) -> Result<Setting> {
+        let (postgres, shop) =
+            (Database::start(Software::Postgres, &[])?, Database::start(kind, &[])?);
+        let table = "CREATE TABLE accounts (id INT PRIMARY KEY, balance INT NOT NULL)";
+        let rows = "INSERT INTO accounts VALUES (1, 100), (2, 100), (3, 100)";
+        postgres.run(&format!("{table}; {rows}"))?;
+        shop.run(&format!("CREATE DATABASE shop; USE shop; {table}; {rows}"))?;
+        let ensemble = Server::start(Kind::QUORATE, Config::default())?;
+        Ok(Setting { postgres, shop, ensemble, service: free_port()? })
+    }
+
+    fn serve(&self, tx: Command) -> Result<TxServer> {
+        let socket = self.postgres.socket().to_str().context("a name")?.replace('/', "%2F");
+        let shop = self.shop.parameters("shop");
+        let databases = format!("bank postgres://postgres@{socket}/postgres\nshop {shop}\n");
+        let allow = ["--allow", &format!("http://127.0.0.1:{}", self.service)];
+        TxServer::start(tx, &self.ensemble.address().to_string(), &databases, &allow)
+    }
+
+    fn program(&self, name: &str, server: &TxServer) -> Result<Command> {
+        let mut program = python(name)?;
+        program
+            .args([&server.address, &self.postgres.parameters("postgres")])
+            .arg(self.shop.socket());
+        Ok(program)
+    }
+
+    fn run(&self, name: &str, server: &TxServer, more: &[&str]) -> Result<()> {
+        let status = self.program(name, server)?.args(more).status()?;
+        ensure!(status.success(), "{name}: {status}");
+        Ok(())
+    }
+}
+
+/// Waits until `quorate tx list` succeeds or fails as wanted, and prints this text.
+fn lists(server: &TxServer, is_clean: bool, part: &str) -> Result<String> {
+    let began = Instant::now();
+    loop {
+        let (succeeds, text) = server.tool(&["list"])?;
+        if succeeds == is_clean
+            && text.contains(part)
+            && is_clean == text.contains("nothing is in doubt")
+        {
+            return Ok(text);
+        }
+        ensure!(began.elapsed() < Duration::from_secs(40), "expected {part:?}:\n{text}");
+        std::thread::sleep(Duration::from_millis(100));
+    }
+}
+
+fn clients_work(kind: Software) -> Result<()> {
+    let setting = Setting::start(kind)?;
+    let server = setting.serve(ours("tx")?)?;
+    setting.run("statements.py", &server, &[])?;
+    setting.run("client.py", &server, &[&setting.service.to_string()])?;
+    lists(&server, true, "bank: fsync = off").map(drop)
+}
+
+#[test]
+#[ignore = "needs databases"]
+fn python_programs_and_the_manuals_examples_work() -> Result<()> {
+    clients_work(Software::MariaDb)
+}
+
+#[test]
+#[ignore = "needs databases, MySQL; slow"]
+fn python_programs_work_with_mysql() -> Result<()> {
+    clients_work(Software::MySql)
+}
+
+#[test]
+#[ignore = "needs databases"]
+fn the_list_claims_no_more_than_it_has_seen() -> Result<()> {
+    let mut setting = Setting::start(Software::MariaDb)?;
+    let server = setting.serve(ours("tx")?)?;
+    let ensemble = setting.ensemble.address().to_string();
+    let domain = ours("shell")?.args(["-server", &ensemble, "get", "/quorate/tx"]).output()?;
     let domain = String::from_utf8(domain.stdout)?;
-    let name = format!("quorate/{}/99-1/0", domain.lines().next().context("no domain")?);
-    let change = "BEGIN; UPDATE accounts SET balance = 0";
-    postgres.run(&format!("{change}; PREPARE TRANSACTION '{name}'"))?;
-    let (is_clean, text) = tx(&["recover"])?;
-    ensure!(!is_clean && text.contains("99-1 in bank"), "{text}");
-    let (is_clean, text) = tx(&["show", "99-1"])?;
-    ensure!(!is_clean && text.contains("the ensemble has never seen it"), "{text}");
-    ensure!(tx(&["resolve", "99-1", "abort"])? == (true, "99-1: aborted\n".to_owned()));
-    ensure!(tx(&["recover"])?.0);
-    ensure!(postgres.run("SELECT balance FROM accounts")? == "80");
+    for (domain, id, text) in [
+        (domain.lines().next().context("no domain")?, "99-1", "the ensemble has never seen it"),
+        ("aaaaaaaa", "aaaaaaaa/99-1", "from before a reset"),
+    ] {
+        let change = "BEGIN; UPDATE accounts SET balance = 0";
+        setting
+            .postgres
+            .run(&format!("{change}; PREPARE TRANSACTION 'quorate/{domain}/99-1/0'"))?;
+        for command in [&["recover"][..], &["show", id]] {
+            let (is_clean, shown) = server.tool(command)?;
+            ensure!(!is_clean && shown.contains(text), "{shown}");
+        }
+        ensure!(server.tool(&["resolve", id, "abort"])?.0 && server.tool(&["recover"])?.0);
+    }
+    ensure!(setting.postgres.run("SELECT min(balance) FROM accounts")? == "100");
+
+    setting.shop.kill()?;
+    lists(&server, false, "not checked: shop")?;
+    setting.shop.start_again()?;
+
+    // Its service is gone when the transaction commits.
+    setting.run("abandon.py", &server, &[&setting.service.to_string(), "step"])?;
+    let text = lists(&server, false, "the confirm of step stock is stuck")?;
+    let id = text.lines().find_map(|line| line.split_once(": the confirm")).context("a line")?.0;
+    ensure!(server.tool(&["retry", id, "stock"])?.0 && !server.tool(&["give-up", id, "other"])?.0);
+    ensure!(server.tool(&["give-up", id, "stock"])?.0);
+    lists(&server, true, "")?;
+    ensure!(server.tool(&["show", id])?.1.ends_with(&format!("{id}: committed\n")));
+    ensure!(!server.tool(&["resolve", id, "abort"])?.0);
+    Ok(())
+}
+
+#[test]
+#[ignore = "needs databases, the previous release"]
+fn what_the_previous_release_left_in_doubt_is_recovered() -> Result<()> {
+    let setting = Setting::start(Software::MariaDb)?;
+    let mut previous = Command::new(cache()?.join("previous-release/quorate"));
+    previous.arg("tx");
+    let old = setting.serve(previous)?;
+    // The program kills the server with one transaction decided, and one only prepared.
+    let (port, pid) = (setting.service.to_string(), old.process.id().to_string());
+    setting.run("abandon.py", &old, &[&port, &pid])?;
+    ensure!(setting.shop.run("XA RECOVER")?.lines().count() == 2);
+    let new = setting.serve(ours("tx")?)?;
+    setting.run("abandon.py", &new, &[&port, "await"])?;
+    lists(&new, true, "")?;
+    let sql = "SELECT balance FROM accounts ORDER BY id";
+    ensure!(setting.postgres.run(sql)? == "90\n100\n100");
+    ensure!(setting.shop.run(&format!("USE shop; {sql}"))? == "110\n100\n100");
     Ok(())
 }

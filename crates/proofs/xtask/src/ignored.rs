@@ -94,7 +94,7 @@ const NEWEST_ZOOKEEPER: &str = "ZooKeeper 3.9";
 const PREVIOUS_RELEASE: &str = "the previous release";
 
 /// What a machine has after `.ci/install --full`.
-const NEEDS: [&str; 11] = [
+const NEEDS: [&str; 12] = [
     PREVIOUS_RELEASE,
     "ZooKeeper",
     NEWEST_ZOOKEEPER,
@@ -102,6 +102,7 @@ const NEEDS: [&str; 11] = [
     "kazoo",
     "the C client",
     "databases",
+    "MySQL",
     "openssl",
     "root",
     "IPv6 on loopback",

@@ -143,7 +143,7 @@ pub(crate) const LAYERS: &[(&str, &[&str])] = &[
     ),
     ("shell", &["base", "wire", "words", "quorate-client"]),
     ("test-env", &[]),
-    ("databases", &[]),
+    ("databases", &["test-env"]),
     ("check", &["base", "trace"]),
     ("world", &["base", "broadcast"]),
     (

@@ -77,23 +77,6 @@ pub(crate) async fn run(ask: &Ask<'_>, trust: &Trust, limit: Limit) -> Finding {
     critical(format!("HTTP {method} {target}"), "it redirects too often")
 }
 
-/// Sends one request, and returns the status and the beginning of the body. Follows no redirection.
-pub(crate) async fn call(
-    ask: &Ask<'_>,
-    trust: &Trust,
-    limit: Limit,
-) -> Result<(u16, String), String> {
-    let target = Target::parse(ask.url)?;
-    let method = Method::from_bytes(ask.method.as_bytes());
-    let method = method.map_err(|_| "the method has characters that none has".to_owned())?;
-    let request = request(&target, &method, &headers(ask.headers)?, ask.body);
-    let secrets = Secrets::new(&target, ask.headers);
-    let secure = Secure { tls: ask.tls, trust, protocol: "http/1.1" };
-    let answer = exchange(&target, request, secure, limit).await;
-    let answer = answer.map_err(|error| secrets.hide(error))?;
-    Ok((answer.status.as_u16(), answer.body))
-}
-
 fn judge(status: StatusCode) -> Status {
     if status.is_success() {
         Status::Passing
@@ -105,7 +88,7 @@ fn judge(status: StatusCode) -> Status {
 }
 
 /// The headers of a definition. Those that belong to the connection are made anew for each request.
-fn headers(pairs: &[(String, String)]) -> Result<HeaderMap, String> {
+pub(crate) fn headers(pairs: &[(String, String)]) -> Result<HeaderMap, String> {
     let mut headers = HeaderMap::new();
     for (name, value) in pairs {
         let wrong = || format!("the header {name:?} has characters that none has");
@@ -171,7 +154,7 @@ async fn exchange(
 }
 
 /// The beginning of a body, as text.
-async fn read(mut body: Incoming, end: Instant) -> String {
+pub(crate) async fn read(mut body: Incoming, end: Instant) -> String {
     let mut bytes = Vec::new();
     while bytes.len() < OUTPUT_MAX
         && let Ok(Some(Ok(frame))) = timeout_at(end, body.frame()).await
@@ -207,7 +190,7 @@ pub(crate) fn explain(error: &hyper::Error) -> String {
 const REDIRECTIONS_MAX: usize = 10;
 
 /// The most bytes that the head of an answer may have.
-const HEAD_MAX: usize = 64 * 1024;
+pub(crate) const HEAD_MAX: usize = 64 * 1024;
 
 /// Operators know checks in their logs by the second name.
 const AGENT: &str = "Quorate (like Consul Health Check)";

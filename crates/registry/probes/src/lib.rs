@@ -6,6 +6,7 @@
 //! and port of the definition. A future that is dropped ends its run, with all of its processes.
 
 mod address;
+mod caller;
 mod connect;
 mod grpc;
 mod health;
@@ -17,9 +18,10 @@ mod tcp;
 mod trust;
 mod udp;
 
+pub use caller::{Call, Caller};
 pub use trust::Trust;
 
-use checks::{Accepted, Finding, Kind, Tls};
+use checks::{Accepted, Finding, Kind};
 use registry::model::{OUTPUT_MAX, Status};
 use std::fmt::Display;
 use std::future::Future;
@@ -55,32 +57,6 @@ pub async fn run(check: &Accepted, trust: &Trust) -> Finding {
         Err(error) => (Status::Critical, error),
     };
     cut(Finding { status, output: format!("{what}: {text}") })
-}
-
-/// A request to a service that takes part in something, as no check does.
-#[derive(Clone, Copy, Debug)]
-pub struct Call<'a> {
-    /// Where to.
-    pub url: &'a str,
-    /// Such as `POST`.
-    pub method: &'a str,
-    /// Names and values.
-    pub headers: &'a [(String, String)],
-    /// What to send.
-    pub body: &'a str,
-    /// How long it may take.
-    pub time: Duration,
-}
-
-/// Sends one request by HTTP/1.1, and returns the status and the first 4 KiB of the body. It follows no
-/// redirection: it connects to nobody else.
-///
-/// # Errors
-/// Why there is no answer. The text has no credentials.
-pub async fn call(call: &Call<'_>, trust: &Trust) -> Result<(u16, String), String> {
-    let Call { url, method, headers, body, time } = *call;
-    let ask = http::Ask { url, method, headers, body, follows: false, tls: &Tls::default() };
-    http::call(&ask, trust, Limit::new(time)).await
 }
 
 /// What a run says that could not find out more.

@@ -4,7 +4,7 @@ use anyhow::{Context, Result, bail};
 use quorate_tx::{MariaDb, Postgres, Setup};
 use std::collections::BTreeMap;
 use std::path::Path;
-use tx_service::Database;
+use tx_service::{Calls, Database};
 
 /// Databases by their names.
 #[derive(Debug)]
@@ -39,6 +39,9 @@ impl Databases {
                     bail!("line {number}: expected a URL that begins with postgres:// or mysql://")
                 }
             };
+            if name == Calls::NAME {
+                bail!("line {number}: the name {name:?} is reserved for steps");
+            }
             let database = database.with_context(|| format!("line {number}"))?;
             if databases.insert(name.to_owned(), database).is_some() {
                 bail!("line {number}: the name {name:?} comes twice");

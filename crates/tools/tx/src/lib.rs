@@ -1,18 +1,21 @@
 //! `quorate tx`: the HTTP API for transactions, and commands for those that are in doubt.
 
 mod databases;
+mod operate;
 mod serve;
 mod show;
 mod watch;
 
 use access::Access;
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, anyhow};
 use clap::{Args, Subcommand, ValueEnum};
 use databases::Databases;
-use quorate_tx::{Coordinator, Error, Outcome, parse_id};
+use operate::Tool;
+use quorate_tx::{Coordinator, Setup};
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
+use tx_service::{Allowed, Calls, Policy, Remedy, Secrets};
 
 /// Commit transactions over several databases, and finish those that are in doubt.
 #[derive(Debug, Args)]
@@ -36,12 +39,13 @@ FILE has a line for each database: its name, which is the same for all programs,
   bank  postgres://app:password@db1/bank
   shop  mysql://app:password@db2/shop
 
-Exit codes: 0 nothing is in doubt any more, 1 failure, or something is, 2 bad arguments";
+Exit codes: 0 everything was checked and nothing is in doubt; 1 something is in doubt, stuck or
+reported, could not be checked, or failed; 2 bad arguments";
 
 #[derive(Debug, Subcommand)]
 enum Command {
     /// Offer transactions by HTTP to programs in any language
-    Serve(serve::Serve),
+    Serve(Box<serve::Serve>),
     /// List what is in doubt, who has it, and who waits for it
     List {
         #[command(flatten)]
@@ -72,24 +76,67 @@ enum Command {
     Recover {
         #[command(flatten)]
         place: Place,
+        #[command(flatten)]
+        services: Services,
     },
     /// Decide a transaction by hand, if nothing has decided it
     Resolve {
-        /// Its name, such as 12-345
+        /// Its name, as `list` shows it
         id: String,
-        /// What becomes of it; `seen` deletes its report
+        /// What becomes of it
         #[arg(value_enum)]
         how: How,
         #[command(flatten)]
         place: Place,
     },
+    /// Have a server call a stuck confirm or cancel again, with all of its retries
+    Retry(Stuck),
+    /// Stop calling a stuck confirm or cancel, and go on with the next step
+    GiveUp(Stuck),
+}
+
+#[derive(Debug, Args)]
+struct Stuck {
+    /// Name of the transaction, such as 12-345
+    id: String,
+    /// Name of the step
+    step: String,
+    #[command(flatten)]
+    place: Place,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum How {
+    /// Commit its prepared branches
     Commit,
+    /// Roll back its prepared branches
     Abort,
+    /// Roll back a branch that a client prepared a second time, after the commit
+    Discard,
+    /// Delete its report
     Seen,
+    /// Delete its record, because the database server that it names is gone for good
+    Forget,
+}
+
+/// The services that may be called.
+#[derive(Debug, Args)]
+struct Services {
+    /// Beginning of URLs at which services may take part; may be repeated
+    #[arg(long, value_name = "URL")]
+    allow: Vec<String>,
+    /// File with header values for steps, in lines of a name, a URL and the value
+    #[arg(long, value_name = "FILE")]
+    secrets: Option<PathBuf>,
+}
+
+impl Services {
+    fn policy(&self) -> Result<Policy> {
+        let allowed = Allowed::new(&self.allow)
+            .map_err(|url| anyhow!("--allow {url}: expected a URL without .. or %"))?;
+        let secrets = self.secrets.as_deref().map(Secrets::open).transpose();
+        Ok(Policy { allowed, secrets: secrets.map_err(anyhow::Error::msg)?.unwrap_or_default() })
+    }
 }
 
 /// The ensemble and the databases.
@@ -109,13 +156,19 @@ struct Place {
 }
 
 impl Place {
-    /// A coordinator for these databases. Others see the label.
-    async fn open(&self, label: &str, every: Option<Duration>) -> Result<(Coordinator, Databases)> {
+    /// The settings of a coordinator for these databases. Other processes see the label.
+    fn setup(&self, label: &str) -> Result<(Setup, Databases)> {
         let databases = Databases::read(&self.databases)?;
         let setup = Coordinator::with(self.access.builder(&self.server)?);
-        let setup = databases.add_to(setup.root(&self.root).label(label).sweep_every(every));
+        Ok((databases.add_to(setup.root(&self.root).label(label)), databases))
+    }
+
+    async fn tool(&self, label: &str, policy: Policy) -> Result<Tool> {
+        let setup = self.setup(label)?.0.sweep_every(None).keep_outcomes(Duration::ZERO);
         let coordinator = setup.start().await.with_context(|| self.server.clone())?;
-        Ok((coordinator, databases))
+        let calls = Calls::new(coordinator.session(), policy);
+        coordinator.add(&calls);
+        Ok(Tool { coordinator, calls })
     }
 }
 
@@ -141,74 +194,30 @@ pub fn run(arguments: &Tx) -> ExitCode {
 impl Command {
     /// Returns whether nothing is left in doubt.
     async fn run(&self) -> Result<bool> {
-        match self {
-            Command::Serve(serve) => serve.run().await,
-            Command::List { place, json } => {
-                let (coordinator, _) = place.open("quorate tx list", None).await?;
-                let survey = coordinator.survey().await?;
-                print!("{}", if *json { show::json(&survey) } else { show::text(&survey) });
-                coordinator.close(Duration::ZERO).await;
-                Ok(survey.branches.is_empty())
-            }
-            Command::Show { id, place, json } => {
-                ensure!(parse_id(id).is_some(), "{id:?} is no name of a transaction, as 12-345 is");
-                let (coordinator, _) = place.open("quorate tx show", None).await?;
-                let survey = show::only(coordinator.survey().await?, id);
-                print!("{}", if *json { show::json(&survey) } else { show::text(&survey) });
-                coordinator.close(Duration::ZERO).await;
-                Ok(survey.branches.is_empty())
-            }
+        let (place, policy) = match self {
+            Command::Serve(serve) => return serve.run().await,
             Command::Watch { place, every } => {
                 let every = Duration::from_secs((*every).max(1));
-                watch::run(place, every, &mut std::io::stdout()).await
+                return watch::run(place, every, &mut std::io::stdout()).await;
             }
-            Command::Recover { place } => recover(place).await,
-            Command::Resolve { id, how, place } => {
-                let number = parse_id(id);
-                let number =
-                    number.with_context(|| format!("{id:?} is no name of a transaction"))?;
-                let (coordinator, _) = place.open("quorate tx resolve", None).await?;
-                let wish = match how {
-                    How::Commit => Outcome::Commit,
-                    How::Abort => Outcome::Abort,
-                    How::Seen => {
-                        coordinator.forget_report(id).await?;
-                        return Ok(true);
-                    }
-                };
-                let outcome = coordinator.resolve(number, wish).await?;
-                println!("{id}: {}", show::outcome(outcome));
-                ensure!(outcome == wish, "it was decided already, and cannot be changed");
-                coordinator.close(Duration::ZERO).await;
-                Ok(true)
-            }
-        }
+            Command::Recover { place, services } => (place, services.policy()?),
+            Command::List { place, .. }
+            | Command::Show { place, .. }
+            | Command::Resolve { place, .. }
+            | Command::Retry(Stuck { place, .. })
+            | Command::GiveUp(Stuck { place, .. }) => (place, Policy::default()),
+        };
+        let tool = place.tool("quorate tx", policy).await?;
+        let result = match self {
+            Command::List { json, .. } => tool.list(*json).await,
+            Command::Show { id, json, .. } => tool.show(id, *json).await,
+            Command::Recover { .. } => tool.recover().await,
+            Command::Resolve { id, how, .. } => tool.resolve(id, *how).await,
+            Command::Retry(Stuck { id, step, .. }) => tool.remedy(id, step, Remedy::Retry).await,
+            Command::GiveUp(Stuck { id, step, .. }) => tool.remedy(id, step, Remedy::GiveUp).await,
+            Command::Serve(_) | Command::Watch { .. } => unreachable!("they have returned"),
+        };
+        tool.close().await;
+        result
     }
-}
-
-/// Sweeps until nothing is left that any process may finish.
-async fn recover(place: &Place) -> Result<bool> {
-    let (coordinator, _) = place.open("quorate tx recover", None).await?;
-    let (mut committed, mut rolled_back) = (0, 0);
-    let last = loop {
-        let swept = coordinator.sweep().await?;
-        committed += swept.committed;
-        rolled_back += swept.rolled_back;
-        // A second one finds what the databases had not shown yet, and strangers.
-        if swept.committed + swept.rolled_back + swept.forgotten == 0 {
-            break coordinator.sweep().await?;
-        }
-    };
-    println!("{committed} branches committed, {rolled_back} rolled back");
-    last.failures.iter().for_each(|failure| eprintln!("quorate: {failure}"));
-    for branch in &last.unknown {
-        eprintln!("quorate: nobody knows the outcome of {branch}: see `quorate tx resolve`");
-    }
-    let survey: Result<_, Error> = coordinator.survey().await;
-    let left = survey?.branches.len();
-    if left > 0 {
-        println!("{left} are under way, or need a person: see `quorate tx list`");
-    }
-    coordinator.close(Duration::ZERO).await;
-    Ok(left == 0 && last.failures.is_empty())
 }

@@ -1,13 +1,12 @@
 //! `quorate tx serve`.
 
-use crate::Place;
-use anyhow::{Context, Result};
+use crate::{Place, Services};
+use anyhow::{Context, Result, ensure};
 use clap::Args;
-use quorate_client::Client;
 use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
-use tx_service::{Allowed, Calls, Service, routes};
+use tx_service::{Calls, Limits, Service, routes};
 use web::{Port, PortFlags, Speaks, Web};
 
 #[derive(Debug, Args)]
@@ -22,27 +21,43 @@ pub(crate) struct Serve {
     /// URL at which other servers' clients reach this one [default: that of --http]
     #[arg(long, value_name = "URL")]
     url: Option<String>,
-    /// Beginning of URLs at which services may take part; may be repeated
-    #[arg(long, value_name = "URL")]
-    allow: Vec<String>,
+    #[command(flatten)]
+    services: Services,
+    /// How long any server can tell the outcome of a transaction
+    #[arg(long, value_name = "TIME", default_value = "24h", value_parser = access::duration)]
+    keep_outcomes: Duration,
+    /// How long an idempotency key stays valid [default: 1h, or --keep-outcomes if that is less]
+    #[arg(long, value_name = "TIME", value_parser = access::duration)]
+    keep_keys: Option<Duration>,
 }
 
 impl Serve {
     /// Serves until a signal comes.
     pub(crate) async fn run(&self) -> Result<bool> {
-        let allowed = Allowed::new(&self.allow)
-            .map_err(|url| anyhow::anyhow!("--allow {url}: expected a URL without .. or %"))?;
+        let (policy, mut limits) = (self.services.policy()?, Limits::default());
+        let keep = self.keep_outcomes;
+        ensure!(keep >= Duration::from_secs(1), "--keep-outcomes must be at least 1s");
+        limits.keep_keys = self.keep_keys.unwrap_or(limits.keep_keys.min(keep));
+        ensure!(limits.keep_keys <= keep, "--keep-keys must not be above --keep-outcomes");
         let (speaks, access) = self.protection.open()?;
         let scheme = if matches!(speaks, Speaks::Plain) { "http" } else { "https" };
         let url = self.url.clone().unwrap_or_else(|| format!("{scheme}://{}", self.http));
-        let (coordinator, databases) = self.place.open(&url, Some(SWEEP_EVERY)).await?;
-        for warning in coordinator.survey().await?.warnings {
+        ensure!(
+            url.starts_with("http://") || url.starts_with("https://"),
+            "--url {url}: expected http:// or https://"
+        );
+        if self.url.is_none() && self.http.ip().is_unspecified() {
+            eprintln!("quorate: other servers will send clients to {url}: set --url");
+        }
+        let (setup, databases) = self.place.setup(&url)?;
+        let setup = setup.sweep_every(Some(SWEEP_EVERY)).keep_outcomes(keep).record_every_outcome();
+        let coordinator = setup.start().await.with_context(|| self.place.server.clone())?;
+        let calls = Calls::new(coordinator.session(), policy);
+        let service = Service::new(coordinator.clone(), databases.0, calls, limits);
+        let survey = coordinator.survey().await?;
+        for warning in survey.warnings.iter().chain(&survey.failures) {
             eprintln!("quorate: {warning}");
         }
-        let client: Client = self.place.access.builder(&self.place.server)?.connect().await?;
-        let domain = coordinator.domain().await?;
-        let calls = Calls::new(client, &self.place.root, domain).await?;
-        let service = Service::new(coordinator.clone(), databases.0, calls, allowed);
         let (mut stop, mut interrupt) =
             (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
         let port = Port {

@@ -1,65 +1,67 @@
-//! What people and programs are shown of transactions that are in doubt.
+//! The text of `quorate tx list`.
 
-use quorate_tx::{InDoubt, Outcome, Owner, Survey, Waiting};
-use serde_json::json;
+use quorate_tx::{InDoubt, Owner, Waiting};
 use std::fmt::Write;
 use std::time::Duration;
+use tx_service::{Doubts, StuckStep, outcome_name};
 
-pub(crate) const fn outcome(outcome: Outcome) -> &'static str {
-    match outcome {
-        Outcome::Commit => "committed",
-        Outcome::Abort => "aborted",
-    }
-}
-
-/// Keeps what belongs to one transaction.
-pub(crate) fn only(mut survey: Survey, id: &str) -> Survey {
-    survey.branches.retain(|branch| branch.transaction == id);
-    survey.records.retain(|name, _| name == id);
-    survey.reports.retain(|name, _| name == id);
-    let name = format!("/{id}/");
-    survey.waiting.retain(|waiting| waiting.holder.contains(&name));
-    survey
-}
-
-/// A table, and what needs a person below it.
-pub(crate) fn text(survey: &Survey) -> String {
-    let mut text = String::new();
-    if survey.branches.is_empty() {
+/// A table, and below it what needs an operator.
+pub(crate) fn text(doubts: &Doubts) -> String {
+    let (survey, mut text) = (&doubts.survey, String::new());
+    if doubts.is_clean() {
         text.push_str("nothing is in doubt\n");
-    } else {
-        let _ = writeln!(text, "{:<16} {:<16} {:>8}  WHAT", "TRANSACTION", "DATABASE", "AGE");
+    } else if !survey.branches.is_empty() {
+        let _ = writeln!(text, "{:<20} {:<16} {:>8}  WHAT", "TRANSACTION", "DATABASE", "AGE");
     }
     for branch in &survey.branches {
-        let InDoubt { transaction, database, age, outcome, owner } = branch;
+        let InDoubt { transaction, database, age, .. } = branch;
         let age = age.map_or("?".to_owned(), shown);
-        let what = match (outcome, owner) {
-            (Some(outcome), Owner::Lives(who)) => {
-                format!("{}; {} finishes it", self::outcome(*outcome), plain(who))
-            }
-            (Some(outcome), _) => format!("{}; the next sweep does it", self::outcome(*outcome)),
-            (None, Owner::Lives(who)) => format!("under way at {}", plain(who)),
-            (None, Owner::Gone) => "its process is gone; the next sweep rolls it back".to_owned(),
-            (None, Owner::Unknown) => {
-                "the ensemble has never seen it: see `quorate tx resolve`".to_owned()
-            }
-        };
-        let _ = writeln!(text, "{transaction:<16} {database:<16} {age:>8}  {what}");
+        let _ = writeln!(text, "{transaction:<20} {database:<16} {age:>8}  {}", next(branch));
+    }
+    for stuck in &doubts.steps {
+        let StuckStep { transaction, step, action, attempts, error, age_seconds, suspended } =
+            stuck;
+        let age = shown(Duration::from_secs(*age_seconds));
+        let state = if *suspended { "is suspended" } else { "is stuck" };
+        let what =
+            format!("the {action} of step {step} {state} ({attempts} calls in {age}): {error}");
+        let _ = writeln!(text, "{transaction}: {}", plain(&what));
     }
     for (id, report) in &survey.reports {
-        let _ = writeln!(text, "{id}: {}", plain(report));
+        let _ = writeln!(text, "{}: {}", plain(id), plain(report));
     }
     for Waiting { database, holder, statement } in &survey.waiting {
         let _ = writeln!(text, "{database}: {} holds up: {}", plain(holder), plain(statement));
     }
-    for line in survey.warnings.iter().chain(&survey.failures) {
-        let _ = writeln!(text, "{}", plain(line));
+    for failure in &survey.failures {
+        let _ = writeln!(text, "not checked: {}", plain(failure));
+    }
+    for warning in &survey.warnings {
+        let _ = writeln!(text, "{}", plain(warning));
     }
     text
 }
 
+/// What happens next to a branch.
+fn next(branch: &InDoubt) -> String {
+    let resolve = "see `quorate tx resolve --help`";
+    match (branch.outcome.map(outcome_name), &branch.owner) {
+        (Some(outcome), Owner::Lives(who)) => format!("{outcome}; {} finishes it", plain(who)),
+        (Some(outcome), Owner::Gone) => format!("{outcome}; the next sweep does it"),
+        (Some(outcome), Owner::Unknown) => {
+            format!("{outcome} and finished, yet this branch is prepared: {resolve}")
+        }
+        (None, Owner::Lives(who)) => format!("under way at {}", plain(who)),
+        (None, Owner::Gone) => "its process is gone; the next sweep rolls it back".to_owned(),
+        (None, Owner::Unknown) if branch.transaction.contains('/') => {
+            format!("from before a reset, or of another root or ensemble: {resolve}")
+        }
+        (None, Owner::Unknown) => format!("the ensemble has never seen it: {resolve}"),
+    }
+}
+
 /// Texts of others must not move the cursor, or look like lines of ours.
-fn plain(text: &str) -> String {
+pub(crate) fn plain(text: &str) -> String {
     text.chars().map(|letter| if letter.is_control() { ' ' } else { letter }).collect()
 }
 
@@ -72,43 +74,12 @@ fn shown(age: Duration) -> String {
     }
 }
 
-pub(crate) fn json(survey: &Survey) -> String {
-    let branches = survey.branches.iter().map(|branch| {
-        let (owner, who) = match &branch.owner {
-            Owner::Lives(who) => ("lives", Some(who)),
-            Owner::Gone => ("gone", None),
-            Owner::Unknown => ("unknown", None),
-        };
-        json!({
-            "transaction": branch.transaction,
-            "database": branch.database,
-            "age_seconds": branch.age.map(|age| age.as_secs_f64()),
-            "outcome": branch.outcome.map(outcome),
-            "owner": owner,
-            "process": who,
-        })
-    });
-    let waiting = survey.waiting.iter().map(|waiting| {
-        let Waiting { database, holder, statement } = waiting;
-        json!({ "database": database, "holder": holder, "statement": statement })
-    });
-    let records = survey.records.iter().map(|(id, known)| (id.clone(), json!(outcome(*known))));
-    let all = json!({
-        "branches": branches.collect::<Vec<_>>(),
-        "records": records.collect::<serde_json::Map<_, _>>(),
-        "reports": survey.reports,
-        "waiting": waiting.collect::<Vec<_>>(),
-        "warnings": survey.warnings,
-        "failures": survey.failures,
-    });
-    format!("{all:#}\n")
-}
-
 #[cfg(test)]
 mod tests {
-    use super::{only, text};
+    use super::text;
     use quorate_tx::{InDoubt, Outcome, Owner, Survey, Waiting};
     use std::time::Duration;
+    use tx_service::Doubts;
 
     #[test]
     fn a_list_says_who_does_what_next() {
@@ -133,14 +104,16 @@ mod tests {
             }],
             ..Survey::default()
         };
-        let shown = text(&survey);
+        let mut doubts = Doubts { survey, steps: Vec::new() };
+        let shown = text(&doubts);
         for line in [
-            "12-1             bank                1 min  committed; the next sweep does it",
-            "13-1             bank                1 min  under way at app [2J",
+            "12-1                 bank                1 min  committed; the next sweep does it",
+            "13-1                 bank                1 min  under way at app [2J",
             "bank: quorate/abcdefgh/12-1/0 holds up: UPDATE accounts",
         ] {
             assert!(shown.lines().any(|shown| shown == line), "{shown}");
         }
-        assert_eq!(text(&only(survey, "12-1")).lines().count(), 3);
+        doubts.keep_only("12-1");
+        assert_eq!(text(&doubts).lines().count(), 3);
     }
 }

@@ -6,12 +6,13 @@ use anyhow::Result;
 use std::io::Write;
 use std::pin::pin;
 use std::time::Duration;
+use tx_service::Policy;
 
 /// Shows a list after each of these pauses, until the process is ended.
 pub(crate) async fn run(place: &Place, every: Duration, out: &mut impl Write) -> Result<bool> {
-    let (coordinator, _) = place.open("quorate tx watch", None).await?;
+    let tool = place.tool("quorate tx watch", Policy::default()).await?;
     loop {
-        let mut survey = pin!(coordinator.survey());
+        let mut survey = pin!(tool.doubts());
         let answer = match tokio::time::timeout(PATIENCE, &mut survey).await {
             Ok(answer) => answer,
             Err(_) => {
@@ -88,11 +89,11 @@ mod tests {
         let (domain, _) = client.get("/quorate/tx").await.unwrap();
         let name = format!("quorate/{}/99-1/0", String::from_utf8(domain.to_vec()).unwrap());
         postgres.run(&format!("BEGIN; SELECT 1; PREPARE TRANSACTION '{name}'")).unwrap();
-        shows(&mut screens, "99-1             bank").await;
+        shows(&mut screens, "99-1                 bank").await;
         ensemble.stop();
         shows(&mut screens, "the ensemble").await;
         ensemble.start_again().unwrap();
-        shows(&mut screens, "99-1             bank").await;
+        shows(&mut screens, "99-1                 bank").await;
         postgres.run(&format!("ROLLBACK PREPARED '{name}'")).unwrap();
         shows(&mut screens, "nothing is in doubt").await;
 

@@ -120,6 +120,7 @@ pub struct Manager {
     may_be_recorded: bool,
     is_recorded: bool,
     is_answered: bool,
+    is_aborted: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -169,10 +170,11 @@ impl Manager {
             may_be_recorded: false,
             is_recorded: false,
             is_answered: false,
+            is_aborted: false,
         }
     }
 
-    /// Prepares and records also if only one branch has written: it cannot commit in one step.
+    /// Prepares and records even if fewer than two branches have written.
     pub fn always_record(&mut self) {
         self.always_records = true;
     }
@@ -200,6 +202,12 @@ impl Manager {
         self.may_be_recorded
     }
 
+    /// Whether the branches are rolled back, or are being rolled back.
+    #[must_use]
+    pub fn is_aborted(&self) -> bool {
+        self.is_aborted
+    }
+
     fn order(&mut self, branch: Branch, order: Order, out: &mut Vec<Order>) {
         self.parts[branch].is_busy = true;
         out.push(order);
@@ -214,7 +222,7 @@ impl Manager {
         let writers: Vec<Branch> =
             (0..self.parts.len()).filter(|at| self.parts[*at].has_written).collect();
         self.phase = match writers[..] {
-            [] => Phase::Clearing(None),
+            [] if !self.always_records => Phase::Clearing(None),
             [writer] if !self.always_records => Phase::Clearing(Some(writer)),
             _ => Phase::Voting,
         };
@@ -259,6 +267,7 @@ impl Manager {
     /// The outcome is fixed: all get it that do nothing else.
     fn finish(&mut self, now: Time, outcome: Outcome, answer: Answer, out: &mut Vec<Order>) {
         self.phase = Phase::Finishing(outcome, answer);
+        self.is_aborted = outcome == Outcome::Abort;
         self.pause = PAUSE.0;
         self.next = Some(now + PATIENCE);
         self.press(outcome, out);

@@ -1,8 +1,11 @@
 //! The handle that a process has on its transactions.
 
 use crate::ledger::Ledger;
+use crate::marks::Retention;
 use crate::recover::{self, Sweep};
+use crate::seat::Seat;
 use crate::slot::Database;
+use crate::writer::Entry;
 use crate::{Domain, Error, Resource, Transaction, parse_id};
 use atomic_commit::Outcome;
 use atomic_commit::sweep::Id;
@@ -27,7 +30,6 @@ pub(crate) struct Shared {
     pub(crate) ledger: Arc<Ledger>,
     databases: Mutex<BTreeMap<String, Arc<dyn Database>>>,
     under_way: Mutex<BTreeMap<Id, Instant>>,
-    numbers: AtomicU64,
     pub(crate) sweep: tokio::sync::Mutex<Sweep>,
     pub(crate) figures: Figures,
 }
@@ -40,6 +42,36 @@ pub struct Setup {
     label: String,
     databases: Vec<Arc<dyn Database>>,
     sweep_every: Option<Duration>,
+    retention: Retention,
+}
+
+/// A coordinator's session, for a [`Resource`] that keeps its branches in the ensemble. A sweep relies
+/// on reading these in the same session as the records.
+#[derive(Clone, Debug)]
+pub struct Session(Arc<Ledger>);
+
+impl Session {
+    /// The client of the present session, and the domain. Do not keep them: sessions are replaced.
+    ///
+    /// # Errors
+    /// If there is no session within this time.
+    pub async fn client(&self, time: Duration) -> Result<(Client, Domain), Error> {
+        let seat = self.0.seat_within(time).await?;
+        Ok((seat.client.with_timeout(time), seat.domain))
+    }
+
+    /// The node below which the transactions are kept.
+    #[must_use]
+    pub fn root(&self) -> &str {
+        &self.0.root
+    }
+
+    /// The node that exists as long as this transaction can still commit. A write that checks it
+    /// cannot come after a sweep has begun to finish the transaction.
+    #[must_use]
+    pub fn guard(&self, id: Id) -> String {
+        self.0.live_path(id.epoch)
+    }
 }
 
 /// Counts what has happened in this process.
@@ -69,7 +101,9 @@ impl Coordinator {
     pub fn with(builder: Builder) -> Setup {
         let root = ROOT.to_owned();
         let label = format!("process {}", std::process::id());
-        Setup { builder, root, label, databases: Vec::new(), sweep_every: Some(SWEEP_EVERY) }
+        let (sweep_every, retention) =
+            (Some(SWEEP_EVERY), Retention { time: KEEP, is_complete: false });
+        Setup { builder, root, label, databases: Vec::new(), sweep_every, retention }
     }
 
     /// Begins a transaction, which has to be prepared within this time. Else it is rolled back, and a
@@ -79,22 +113,32 @@ impl Coordinator {
     /// If there is no session at the ensemble within this time.
     pub async fn begin(&self, time: Duration) -> Result<Transaction, Error> {
         let seat = self.shared.ledger.seat_within(time).await?;
-        let number = self.shared.numbers.fetch_add(1, Ordering::Relaxed);
-        let id = Id { epoch: seat.epoch, number };
         self.shared.figures.begun.fetch_add(1, Ordering::Relaxed);
-        Ok(Transaction::new(UnderWay::new(&self.shared, id), seat, time))
+        Ok(Transaction::new(UnderWay::new(&self.shared, &seat), seat, time))
     }
 
-    /// What the ensemble knows of a transaction. `None` if it has no record: then the transaction is
-    /// under way, or was rolled back, or has committed everywhere and is forgotten.
+    /// The decision on a transaction. `None` if it is in progress, or the ensemble does not know it:
+    /// [`Coordinator::status`] tells which.
     ///
     /// # Errors
     /// If the ensemble cannot be asked.
     pub async fn outcome(&self, transaction: &str) -> Result<Option<Outcome>, Error> {
         let Some(id) = parse_id(transaction) else { return Ok(None) };
-        let seat = self.shared.ledger.seat().await;
-        let record = self.shared.ledger.read(&seat.client, id).await?;
-        Ok(record.map(|record| record.outcome))
+        Ok(self.status(id).await?.outcome())
+    }
+
+    /// Its session at the ensemble.
+    #[must_use]
+    pub fn session(&self) -> Session {
+        Session(Arc::clone(&self.shared.ledger))
+    }
+
+    /// Waits until other processes can see the outcomes that this one has reported so far, or the
+    /// attempt to write them has failed.
+    pub async fn flush(&self) {
+        let (answer, told) = tokio::sync::oneshot::channel();
+        self.shared.ledger.write(Entry::Flush(answer));
+        let _ = told.await;
     }
 
     /// One more database whose transactions are finished if their process was lost.
@@ -114,8 +158,10 @@ impl Coordinator {
     /// committed that were away.
     pub async fn settled(&self, transaction: &str) {
         let Some(id) = parse_id(transaction) else { return };
+        let mut pause = POLL;
         while self.shared.under_way().contains_key(&id) {
-            tokio::time::sleep(POLL).await;
+            tokio::time::sleep(pause).await;
+            pause = (pause * 5 / 4).min(POLL_MAX);
         }
     }
 
@@ -182,19 +228,32 @@ impl Setup {
         self
     }
 
+    /// How long at least the ensemble keeps the outcomes of this process for [`Coordinator::status`].
+    /// Each takes half a byte. The default is an hour; with zero none are kept. Sweeps delete them.
+    pub fn keep_outcomes(mut self, time: Duration) -> Setup {
+        self.retention.time = time;
+        self
+    }
+
+    /// Records every commit in the ensemble, even of a transaction that has written to one database
+    /// only, and marks every abort. [`Coordinator::status`] then knows the outcome of each transaction.
+    pub fn record_every_outcome(mut self) -> Setup {
+        self.retention.is_complete = true;
+        self
+    }
+
     /// Opens a session, and keeps one from now on. To be called within a tokio runtime.
     ///
     /// # Errors
     /// If the ensemble cannot be used, or does not answer in time.
     pub async fn start(self) -> Result<Coordinator, Error> {
-        let ledger = Ledger::open(self.builder, &self.root, &self.label);
+        let ledger = Ledger::open(self.builder, &self.root, &self.label, self.retention);
         ledger.seat_within(START_MAX).await?;
         let databases = self.databases.into_iter().map(|one| (one.name().to_owned(), one));
         let shared = Arc::new(Shared {
             ledger,
             databases: Mutex::new(databases.collect()),
             under_way: Mutex::default(),
-            numbers: AtomicU64::new(1),
             sweep: tokio::sync::Mutex::default(),
             figures: Figures::default(),
         });
@@ -232,8 +291,11 @@ pub(crate) struct UnderWay {
 }
 
 impl UnderWay {
-    fn new(shared: &Arc<Shared>, id: Id) -> UnderWay {
-        shared.under_way().insert(id, Instant::now());
+    fn new(shared: &Arc<Shared>, seat: &Seat) -> UnderWay {
+        // A number that is taken and not in the table counts as ended, so both change under the lock.
+        let mut under_way = shared.under_way();
+        let id = Id { epoch: seat.epoch, number: seat.next.fetch_add(1, Ordering::Relaxed) };
+        under_way.insert(id, Instant::now());
         UnderWay { shared: Arc::clone(shared), id }
     }
 }
@@ -254,5 +316,7 @@ const ROOT: &str = "/quorate/tx";
 /// Others finish the transactions of a lost process after this time.
 const SESSION: Duration = Duration::from_secs(10);
 const SWEEP_EVERY: Duration = Duration::from_secs(10);
+const KEEP: Duration = Duration::from_secs(3_600);
 const START_MAX: Duration = Duration::from_secs(30);
 const POLL: Duration = Duration::from_millis(20);
+const POLL_MAX: Duration = Duration::from_millis(500);

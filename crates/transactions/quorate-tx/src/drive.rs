@@ -1,13 +1,16 @@
 //! Brings a transaction to its end: gives its manager what happens, and does what the manager orders.
 
 use crate::coordinator::UnderWay;
-use crate::ledger::Seat;
+use crate::marks::Mark;
 use crate::record::Record;
-use crate::slot::Slot;
+use crate::seat::Seat;
+use crate::slot::{Report, Slot};
 use crate::tasks::Tasks;
+use crate::writer::{Commit, Entry};
 use crate::{Abort, Committed, Error, Failure, show_id};
 use atomic_commit::Outcome;
 use atomic_commit::manager::{Answer, Branch, Fact, Manager, Order, Why};
+use atomic_commit::sweep::Id;
 use base::{Machine, Time};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -24,6 +27,8 @@ pub(crate) struct Drive {
     pub(crate) under_way: UnderWay,
     pub(crate) seat: Arc<Seat>,
     pub(crate) slots: Vec<Held>,
+    /// Whether the statements of a lent branch were handed out more than once.
+    pub(crate) is_shared: bool,
     /// How long it may take until all is prepared.
     pub(crate) time: Duration,
     pub(crate) answer: Option<oneshot::Sender<Result<Committed, Error>>>,
@@ -35,6 +40,10 @@ impl Drive {
         let begun = Instant::now();
         let now = || Time(u64::try_from(begun.elapsed().as_nanos()).unwrap_or(u64::MAX));
         let mut manager = Manager::new(Time::ZERO + self.time);
+        let mut marks_abort = self.under_way.shared.ledger.retention.is_complete;
+        if marks_abort {
+            manager.always_record();
+        }
         for slot in self.slots.iter().flatten() {
             manager.add();
             if !slot.commits_alone() {
@@ -44,7 +53,13 @@ impl Drive {
         let (mut tasks, mut orders, mut fact) = (Tasks::new(), Vec::new(), wish);
         loop {
             manager.handle(now(), fact, &mut orders);
-            orders.drain(..).for_each(|order| self.carry_out(order, &mut tasks));
+            let may_be_recorded = manager.may_be_recorded();
+            // A caller that was told "unknown" asks the ensemble later.
+            marks_abort |= orders.contains(&Order::Answer(Answer::Unknown));
+            if manager.is_aborted() && std::mem::take(&mut marks_abort) {
+                self.write(Entry::Abort);
+            }
+            orders.drain(..).for_each(|order| self.carry_out(order, may_be_recorded, &mut tasks));
             if manager.is_over() && tasks.is_empty() {
                 return;
             }
@@ -61,14 +76,20 @@ impl Drive {
         }
     }
 
-    fn carry_out(&mut self, order: Order, tasks: &mut Tasks<Done>) {
+    fn write(&self, entry: fn(Id) -> Entry) {
+        self.under_way.shared.ledger.write(entry(self.under_way.id));
+    }
+
+    fn carry_out(&mut self, order: Order, may_be_recorded: bool, tasks: &mut Tasks<Done>) {
         let branch = match order {
             Order::Ask(branch)
             | Order::Prepare(branch)
             | Order::CommitAlone(branch)
             | Order::Finish(branch, _) => branch,
-            Order::Record | Order::LookUp => return self.ask_ensemble(order, tasks),
-            Order::Forget => return self.under_way.shared.ledger.forget(self.under_way.id),
+            Order::Record | Order::LookUp => {
+                return self.ask_ensemble(order, may_be_recorded, tasks);
+            }
+            Order::Forget => return self.write(Entry::Forget),
             Order::Answer(answer) => return self.tell(answer),
         };
         let mut slot = self.slots[branch].take().expect("a branch gets one order at a time");
@@ -78,27 +99,41 @@ impl Drive {
         });
     }
 
-    fn ask_ensemble(&mut self, order: Order, tasks: &mut Tasks<Done>) {
+    fn ask_ensemble(&mut self, order: Order, may_be_recorded: bool, tasks: &mut Tasks<Done>) {
         let (id, seat) = (self.under_way.id, self.seat.clone());
         let ledger = self.under_way.shared.ledger.clone();
         if order == Order::LookUp {
-            tasks.add(async move { (None, ledger.look_up(id).await) });
+            let recorded_in = may_be_recorded.then_some(seat.domain);
+            tasks.add(async move { (None, ledger.look_up(id, recorded_in).await) });
             return;
         }
         // Those that have written are all prepared, and here.
         let prepared = self.slots.iter().flatten().filter(|slot| slot.is_prepared());
         let branches = prepared.map(|slot| slot.part()).collect();
         let record = Record { outcome: Outcome::Commit, branches };
-        tasks.add(async move { (None, ledger.record(&seat, id, record).await) });
+        let mark = match self.slots.iter().flatten().any(|slot| slot.is_lent()) {
+            true if self.is_shared => Mark::CommittedShared,
+            true => Mark::CommittedLent,
+            false => Mark::Committed,
+        };
+        tasks.add(async move { (None, ledger.record(&seat, Commit { id, record, mark }).await) });
     }
 
     fn take_back(&mut self, branch: Branch, mut slot: Box<dyn Slot>, may_be_recorded: bool) {
-        if let Some((outcome, text)) = slot.report()
+        if let Some(Report { outcome, text, may_be_swept }) = slot.report()
             && (outcome == Outcome::Commit || !may_be_recorded)
         {
             let (ledger, id) = (self.under_way.shared.ledger.clone(), show_id(self.under_way.id));
+            let seat = Arc::clone(&self.seat);
             // The ensemble may be away, and the client waits.
-            tokio::spawn(async move { ledger.report(&id, &text).await });
+            tokio::spawn(async move {
+                // Other processes finish the branches only after this one has lost its session.
+                if (!may_be_swept || seat.is_live().await)
+                    && let Err(error) = ledger.report(&id, &text).await
+                {
+                    tracing::warn!(transaction = id, %error, "the report cannot be stored");
+                }
+            });
         }
         self.slots[branch] = Some(slot);
     }

@@ -1,11 +1,11 @@
 //! Branches that are worked on by connections of others: of programs in other languages.
 
-use crate::{Advice, BranchName, Failure, Found, MariaDb, Postgres, Prepared, Resource, mariadb};
+use crate::{Advice, BranchName, Failure, Found, Listing, MariaDb, Postgres, Prepared, Resource};
 use atomic_commit::Outcome;
 use std::time::Duration;
 
-/// A database whose branch somebody else begins and prepares, with the statements of [`Lent::sql`].
-/// What is not prepared when the transaction commits, rolls it back.
+/// A database whose branch a client begins and prepares, with [`Statements`]. If the branch is not
+/// prepared at the commit, the transaction is rolled back.
 #[derive(Clone, Debug)]
 pub struct Lent<R>(pub R);
 
@@ -16,46 +16,67 @@ pub struct Sql {
     pub begin: Vec<String>,
     /// After it, and before the transaction commits.
     pub prepare: Vec<String>,
-    /// If it has committed.
+    /// If it has committed. Empty: the coordinator commits the branch.
     pub commit: Vec<String>,
-    /// If it was rolled back.
+    /// If it was rolled back. They leave a prepared branch to the coordinator.
     pub roll_back: Vec<String>,
 }
 
+/// The statements of a branch, for the client's own connection. The coordinator finishes the branch
+/// once it is prepared, so no statement can contradict the outcome.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Statements {
+    /// Before the work.
+    pub begin: Vec<String>,
+    /// After it, and before the transaction commits.
+    pub prepare: Vec<String>,
+    /// In place of `prepare`, if the work has failed. If one of these fails too, close the connection.
+    pub abandon: Vec<String>,
+    /// Safe in every state, and never needed.
+    pub roll_back: Vec<String>,
+}
+
+impl From<Statements> for Sql {
+    fn from(Statements { begin, prepare, roll_back, .. }: Statements) -> Sql {
+        Sql { begin, prepare, commit: Vec::new(), roll_back }
+    }
+}
+
 impl Lent<Postgres> {
-    /// The statements for this branch.
+    /// The statements for this branch, without a limit on the client's idle time.
     #[must_use]
     pub fn sql(branch: &BranchName) -> Sql {
-        let end = |verb: &str| vec![format!("{verb} PREPARED '{branch}'")];
-        Sql {
-            begin: vec!["BEGIN".to_owned()],
-            prepare: vec![format!("PREPARE TRANSACTION '{branch}'")],
-            commit: end("COMMIT"),
-            roll_back: end("ROLLBACK"),
-        }
+        Postgres::statements(branch, None).into()
+    }
+
+    /// The statements for this branch. The database disconnects a client that is idle for `time`.
+    #[must_use]
+    pub fn statements(branch: &BranchName, time: Duration) -> Statements {
+        Postgres::statements(branch, Some(time))
     }
 }
 
 impl Lent<MariaDb> {
-    /// The statements for this branch.
+    /// The statements for this branch, without a limit on the client's idle time.
     #[must_use]
     pub fn sql(branch: &BranchName) -> Sql {
-        let xid = mariadb::xid(branch);
-        let say = |verb: &str| format!("XA {verb} {xid}");
-        Sql {
-            begin: vec![say("START")],
-            prepare: vec![say("END"), say("PREPARE")],
-            commit: vec![say("COMMIT")],
-            roll_back: vec![say("ROLLBACK")],
-        }
+        MariaDb::statements(branch, None).into()
+    }
+
+    /// The statements for this branch. The database disconnects a client that is idle for `time`.
+    #[must_use]
+    pub fn statements(branch: &BranchName, time: Duration) -> Statements {
+        MariaDb::statements(branch, Some(time))
     }
 }
 
 impl<R: Resource> Resource for Lent<R> {
     type Work = BranchName;
 
-    /// The connection may still have it when the outcome is known.
+    /// The client has prepared it already.
     const COMMITS_ALONE: bool = false;
+    const IS_LENT: bool = true;
 
     fn name(&self) -> &str {
         self.0.name()
@@ -70,12 +91,8 @@ impl<R: Resource> Resource for Lent<R> {
     }
 
     async fn prepare(&self, _: &mut BranchName, branch: &BranchName) -> Result<String, Failure> {
-        let is_it =
-            |one: Prepared| BranchName::parse(&one.name).is_some_and(|name| name.is_same(branch));
-        if self.0.prepared().await?.into_iter().any(is_it) {
-            return Ok(String::new());
-        }
-        Err(Failure::Refused("its branch is not prepared".to_owned()))
+        let receipt = self.0.find(branch).await?;
+        receipt.ok_or_else(|| Failure::Refused("its branch is not prepared".to_owned()))
     }
 
     async fn commit_alone(&self, _: &mut BranchName, _: &BranchName) -> Result<(), Failure> {
@@ -93,6 +110,14 @@ impl<R: Resource> Resource for Lent<R> {
 
     async fn prepared(&self) -> Result<Vec<Prepared>, Failure> {
         self.0.prepared().await
+    }
+
+    async fn listing(&self) -> Result<Listing, Failure> {
+        self.0.listing().await
+    }
+
+    async fn outcome(&self, receipt: &str) -> Result<Option<Outcome>, Failure> {
+        self.0.outcome(receipt).await
     }
 
     async fn advice(&self) -> Result<Advice, Failure> {

@@ -33,37 +33,44 @@
 //! # What it needs
 //! - An ensemble: Quorate over any engine, or ZooKeeper 3.5 or later.
 //! - PostgreSQL with `max_prepared_transactions` above 0: as many as there are connections.
-//! - MariaDB with `innodb_flush_log_at_trx_commit = 1`.
+//! - MariaDB or MySQL with `innodb_flush_log_at_trx_commit = 1`.
 //! - The same user in all processes: only the one who has prepared a transaction may finish it.
 
+pub mod barrier;
 mod coordinator;
 mod drive;
 mod error;
 mod ledger;
 mod lent;
 mod mariadb;
+mod marks;
 mod name;
+mod outcomes;
 mod pool;
 mod postgres;
 mod record;
 mod recover;
+mod resolve;
 mod resource;
+mod seat;
 mod slot;
 mod survey;
 mod tasks;
 mod transaction;
 mod trust;
+mod writer;
 
 pub use atomic_commit::Outcome;
 pub use atomic_commit::sweep::Id;
-pub use coordinator::{Coordinator, Figures, Setup};
+pub use coordinator::{Coordinator, Figures, Session, Setup};
 pub use error::{Abort, Error, SetupError, is_name};
-pub use lent::{Lent, Sql};
-pub use mariadb::{MariaDb, MariaDbWork};
+pub use lent::{Lent, Sql, Statements};
+pub use mariadb::{MariaDb, MariaDbWork, MySql};
 pub use name::{BranchName, Domain, parse_id, show_id};
+pub use outcomes::Status;
 pub use postgres::{Postgres, PostgresWork};
 pub use record::record_text;
 pub use recover::Swept;
-pub use resource::{Advice, Failure, Found, Prepared, Resource};
+pub use resource::{Advice, Failure, Found, Listing, Prepared, Resource};
 pub use survey::{InDoubt, Owner, Survey, Waiting};
 pub use transaction::{Committed, Transaction};

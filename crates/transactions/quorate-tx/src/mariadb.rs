@@ -1,45 +1,60 @@
-//! MariaDB, by `XA`.
+//! MariaDB and MySQL, by `XA`.
+//!
+//! A branch is detached from its connection as part of `XA PREPARE`. MySQL does that by default.
+//! MariaDB does it under `pseudo_slave_mode`, which `mariadb-binlog` uses for the same purpose.
+//!
+//! Otherwise MariaDB detaches a branch when its connection closes, in two steps: `THD::cleanup` offers
+//! the XID to other connections, and `THD::free_connection` later releases InnoDB's transaction. An
+//! `XA COMMIT` between the two finds nothing in InnoDB, answers OK, and removes the XID. The branch
+//! keeps its locks, and reappears at the next restart. No query shows when the second step is done.
+//!
+//! `XA PREPARE` takes the same two steps, but before it answers. A client that works on its own
+//! connection holds a named lock until it has that answer, and no other connection finishes a branch
+//! while the lock is held.
 
 use crate::error::{SetupError, resource_name};
-use crate::pool::{Lease, Pool};
+use crate::pool::{Driver, Fault, Lease, Pool, Rows, first};
+use crate::resource::LastSeen;
+use crate::slot::Boxed;
 use crate::trust;
-use crate::{Advice, BranchName, Failure, Found, Prepared, Resource};
+use crate::{Advice, BranchName, Failure, Found, Listing, Prepared, Resource, Statements};
 use atomic_commit::Outcome;
 use mysql_async::prelude::Queryable;
-use mysql_async::{Conn, Error, Opts, OptsBuilder};
+use mysql_async::{Conn, Error, Opts, OptsBuilder, Row, Value};
 use std::fmt;
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::OnceCell;
 
-/// A MariaDB database, of version 10.5 or later: older ones forget prepared transactions when their
-/// connection ends. Only tables of InnoDB take part.
+/// A database of MariaDB 10.5 or later, or of MySQL 8.0.29 or later. Only InnoDB tables take part.
 #[derive(Clone)]
 pub struct MariaDb {
-    shared: Arc<Shared>,
+    pool: Arc<Pool<Server>>,
     reads_only: bool,
 }
 
-struct Shared {
+/// MySQL is handled by the same type as MariaDB. Its user needs the privilege `XA_RECOVER_ADMIN`.
+pub type MySql = MariaDb;
+
+struct Server {
     name: String,
     options: Opts,
-    identity: OnceCell<String>,
-    pool: Arc<Pool<Link>>,
+    identity: LastSeen,
 }
 
 /// A connection.
-#[derive(Debug)]
 struct Link {
     conn: Conn,
-    /// How many seconds MariaDB waits for this process within a transaction.
-    patience: u64,
+    /// How many seconds the database waits for this process within a transaction.
+    idle_limit: u64,
+    /// Which server it leads to.
+    identity: String,
 }
 
 /// A connection with an open transaction. It is a [`Conn`] of `mysql_async`.
 #[derive(Debug)]
 pub struct MariaDbWork {
-    lease: Lease<Link>,
+    lease: Lease<Server>,
     stage: Stage,
 }
 
@@ -54,7 +69,7 @@ enum Stage {
 impl MariaDb {
     /// A database with this name at this URL: `mysql://user:password@host:3306/database`. With
     /// `?require_ssl=true` or `?sslrootcert=FILE` its connections are encrypted, and the server must
-    /// have a certificate that these authorities vouch for, or those that Mozilla trusts.
+    /// have a certificate from these authorities, or from those that Mozilla trusts.
     ///
     /// # Errors
     /// If one of them cannot be used.
@@ -63,7 +78,8 @@ impl MariaDb {
     }
 
     /// The same with statements for each new connection, such as `SET SESSION TRANSACTION ISOLATION
-    /// LEVEL SERIALIZABLE`, and with a limit on connections.
+    /// LEVEL SERIALIZABLE`, and with a limit on open branches. Up to 10 more connections list and
+    /// finish branches.
     ///
     /// # Errors
     /// As for [`MariaDb::new`].
@@ -80,61 +96,139 @@ impl MariaDb {
             let expected = "expected mysql://user:password@host:port/database".to_owned();
             SetupError::Parameters(name.clone(), expected)
         })?;
-        let setup: Vec<String> = setup.iter().map(|line| (*line).to_owned()).collect();
+        // Without autocommit a connection cannot finish a detached branch.
+        let setup = setup.iter().chain(&["SET autocommit = 1"]).map(|line| (*line).to_owned());
         let mut tls = options.ssl_opts().cloned();
         if let Some(root) = root {
             let roots = vec![root.into()];
             let own = tls.unwrap_or_default().with_root_certs(roots);
             tls = Some(own.with_disable_built_in_roots(true));
         }
-        let options = OptsBuilder::from_opts(options).setup(setup).ssl_opts(tls).into();
-        let (identity, pool) = (OnceCell::new(), Pool::new(connections_max));
-        let shared = Arc::new(Shared { name, options, identity, pool });
-        Ok(MariaDb { shared, reads_only: false })
+        // By default the library reconnects to the socket file that the server names. On this host
+        // that file may belong to another server.
+        let prefers_socket = options.prefer_socket() && rest.contains("prefer_socket=");
+        let options = OptsBuilder::from_opts(options).prefer_socket(prefers_socket);
+        let options = options.setup(setup.collect()).ssl_opts(tls).into();
+        let server = Server { name, options, identity: LastSeen::default() };
+        Ok(MariaDb { pool: Pool::new(server, connections_max), reads_only: false })
     }
 
-    /// The same database for a branch that only reads, which needs no `XA`. MariaDB does not tell
+    /// The same database for a branch that only reads, which needs no `XA`. The database does not tell
     /// whether a branch has written anything.
     #[must_use]
     pub fn reading(&self) -> MariaDb {
         MariaDb { reads_only: true, ..self.clone() }
     }
 
-    async fn connect(&self) -> Result<Link, Error> {
-        Ok(Link { conn: Conn::new(self.shared.options.clone()).await?, patience: 0 })
+    /// The statements with which a client works on a branch on its own connection.
+    pub(crate) fn statements(branch: &BranchName, time: Option<Duration>) -> Statements {
+        let xid = xid(branch);
+        let limit = time.map_or("@@wait_timeout".to_owned(), |time| seconds(time).to_string());
+        // A lock is not waited for: only a client that repeats the branch can find it taken.
+        let enter = format!(
+            "SET @quorate_lock = GET_LOCK('{branch}', 0), @quorate_wait_timeout = @@wait_timeout, \
+             SESSION wait_timeout = {limit}"
+        );
+        let leave = format!(
+            "SET @quorate_lock = RELEASE_LOCK('{branch}'), \
+             SESSION wait_timeout = CAST(COALESCE(@quorate_wait_timeout, @@wait_timeout) AS UNSIGNED)"
+        );
+        // It does nothing once the branch is prepared, because no transaction is open then.
+        let roll_back = format!(
+            "/*M! BEGIN NOT ATOMIC DECLARE CONTINUE HANDLER FOR SQLEXCEPTION BEGIN END; \
+             IF @@in_transaction THEN XA END {xid}; XA ROLLBACK {xid}; END IF; END */"
+        );
+        let end = format!("XA END {xid}");
+        Statements {
+            begin: vec![format!("XA START {xid}"), enter],
+            prepare: vec![end.clone(), format!("{PREPARE} {xid}"), leave.clone()],
+            // In MySQL, which has no conditions outside of stored programs, the first statement fails
+            // unless the branch is open, and the second one must not run then.
+            abandon: vec![
+                format!("{roll_back} /*!80000 {end} */"),
+                format!("/*M! DO 0 */ /*!80000 XA ROLLBACK {xid} */"),
+                leave.clone(),
+            ],
+            roll_back: vec![roll_back, leave],
+        }
     }
 
-    /// A connection for some statements outside of any transaction.
-    async fn visit(&self) -> Result<Lease<Link>, Failure> {
-        let taken = self.shared.pool.take_at_once(is_usable, self.connect()).await;
-        taken.map_err(|error| failure(&error))
+    /// The branch under the name that it is listed with, and whether a client is still preparing it.
+    async fn look_for(&self, branch: &BranchName) -> Result<Option<(BranchName, bool)>, Failure> {
+        // The lock is read after the list: it was taken before the branch was prepared.
+        let sql = format!("{LIST}; SELECT IS_USED_LOCK('{branch}')");
+        let rows = self.pool.query(&sql).await?;
+        let names = listing(&rows)?.branches.into_iter();
+        let name = names.filter_map(|one| BranchName::parse(&one.name)).find(|n| n.is_same(branch));
+        let is_locked = rows.last().is_some_and(|row| row.iter().any(|holder| !holder.is_empty()));
+        Ok(name.map(|name| (name, is_locked)))
     }
 
     /// Finishes a branch that this process has no connection for.
     async fn finish_left(&self, branch: &BranchName, outcome: Outcome) -> Result<Found, Failure> {
-        let mut lease = self.visit().await?;
-        let conn = &mut lease.conn;
-        let mut found = finish(conn, branch, outcome).await;
-        if let Ok(Found::Nothing) = found {
-            // It is not there, or a connection that still lives holds it.
-            let mut listed = list(conn).await?.into_iter();
-            let left = listed
-                .find_map(|name| BranchName::parse(&name).filter(|name| name.is_same(branch)));
-            if let Some(left) = left {
-                if left.holder > 0 {
-                    // The one that has prepared it does not finish it. It may be cut off, or stand still.
-                    let _ = conn.query_drop(format!("KILL CONNECTION {}", left.holder)).await;
-                    tokio::time::sleep(KILL_TAKES).await;
-                }
-                found = finish(conn, &left, outcome).await;
-                if let Ok(Found::Nothing) = found {
-                    let why = "the connection that has prepared it is still open".to_owned();
-                    found = Err(Failure::Unclear(why));
-                }
+        let Some((name, is_locked)) = self.look_for(branch).await? else {
+            return Ok(Found::Nothing);
+        };
+        if !is_locked {
+            let found = found(self.pool.execute(&finish(&name, outcome)).await)?;
+            if found == Found::Branch || self.look_for(branch).await?.is_none() {
+                return Ok(found);
             }
         }
-        lease.is_clean = found.is_ok();
-        found
+        Err(Failure::Unclear("the connection that has prepared it still holds it".to_owned()))
+    }
+}
+
+impl Driver for Server {
+    type Connection = Link;
+
+    fn connect(&self) -> Boxed<'_, Result<Link, Fault>> {
+        Box::pin(async {
+            let conn = Conn::new(self.options.clone()).await.map_err(|error| fault(&error))?;
+            let mut link = Link { conn, idle_limit: 0, identity: String::new() };
+            let rows = Server::run(&mut link, VARIABLES).await?;
+            let is_mysql = !variable(&rows, "server_uuid").is_empty();
+            let is_fit = match is_mysql {
+                true => variable(&rows, "xa_detach_on_prepare") == "ON",
+                false => link.conn.server_version() >= OLDEST,
+            };
+            if !is_fit {
+                let text = "use MariaDB 10.5 or later, or MySQL 8.0.29 or later with \
+                            xa_detach_on_prepare = ON";
+                return Err(Fault { code: String::new(), failure: Failure::Refused(text.into()) });
+            }
+            link.identity = identity(&rows);
+            self.identity.set(&link.identity);
+            Ok(link)
+        })
+    }
+
+    fn run<'a>(link: &'a mut Link, sql: &'a str) -> Boxed<'a, Result<Rows, Fault>> {
+        let text = |value| {
+            let Value::Bytes(bytes) = value else { return String::new() };
+            String::from_utf8_lossy(&bytes).into_owned()
+        };
+        let run = async move {
+            let (mut results, mut rows) = (link.conn.query_iter(sql).await?, Vec::new());
+            while !results.is_empty() {
+                let some: Vec<Row> = results.collect().await?;
+                rows.extend(
+                    some.into_iter().map(|row| row.unwrap().into_iter().map(text).collect()),
+                );
+            }
+            // The error of a later statement shows only here.
+            results.drop_result().await?;
+            // A list is evidence only about the server that made it.
+            if sql.starts_with(LIST) {
+                rows.insert(0, vec![link.identity.clone()]);
+            }
+            Ok(rows)
+        };
+        Box::pin(async { run.await.map_err(|error: Error| fault(&error)) })
+    }
+
+    fn is_closed(link: &Link) -> bool {
+        link.conn.is_disconnected()
     }
 }
 
@@ -142,46 +236,28 @@ impl Resource for MariaDb {
     type Work = MariaDbWork;
 
     fn name(&self) -> &str {
-        &self.shared.name
+        &self.pool.driver.name
     }
 
     async fn identity(&self) -> Result<String, Failure> {
-        let ask = async || {
-            let mut lease = self.visit().await?;
-            let conn = &mut lease.conn;
-            let answer = match conn.query_first("SELECT @@server_uid").await {
-                // An older version has no such number.
-                Err(Error::Server(error)) if error.code == UNKNOWN_VARIABLE => {
-                    conn.query_first("SELECT CONCAT(@@hostname, ':', @@port)").await
-                }
-                answer => answer,
-            };
-            let answer = answer.map_err(|error| failure(&error))?.unwrap_or_default();
-            lease.is_clean = true;
-            Ok(answer)
-        };
-        self.shared.identity.get_or_try_init(ask).await.cloned()
+        match self.pool.driver.identity.get() {
+            Some(identity) => Ok(identity),
+            None => Ok(identity(&self.pool.query(VARIABLES).await?)),
+        }
     }
 
     async fn begin(&self, branch: &BranchName, time: Duration) -> Result<MariaDbWork, Failure> {
-        let taken = self.shared.pool.take(is_usable, self.connect()).await;
-        let mut lease = taken.map_err(|error| failure(&error))?;
-        let link = &mut *lease;
-        // If this process stands still, its locks must not last for ever.
-        let patience = time.as_secs().clamp(1, 2_000_000);
-        if link.patience != patience {
-            let set = format!("SET SESSION idle_transaction_timeout = {patience}");
-            link.conn.query_drop(set).await.map_err(|error| failure(&error))?;
-            link.patience = patience;
-        }
-        let begin = if self.reads_only {
-            "START TRANSACTION READ ONLY".to_owned()
-        } else {
-            format!("XA START {}", xid(&held(branch, &link.conn)))
+        let (stage, begin) = match self.reads_only {
+            true => (Stage::Reads, "START TRANSACTION READ ONLY".to_owned()),
+            false => (Stage::Works, format!("XA START {}", xid(branch))),
         };
-        link.conn.query_drop(begin).await.map_err(|error| failure(&error))?;
-        let stage = if self.reads_only { Stage::Reads } else { Stage::Works };
-        Ok(MariaDbWork { lease, stage })
+        // The limit releases the locks of this process if it hangs.
+        let limit = seconds(time);
+        let sql = |link: &mut Link| match std::mem::replace(&mut link.idle_limit, limit) == limit {
+            true => begin.clone(),
+            false => format!("SET SESSION {IDLE_LIMIT} = {limit}; {begin}"),
+        };
+        Ok(MariaDbWork { lease: self.pool.begin(sql).await?, stage })
     }
 
     async fn has_written(
@@ -197,7 +273,8 @@ impl Resource for MariaDb {
         work: &mut MariaDbWork,
         branch: &BranchName,
     ) -> Result<String, Failure> {
-        work.end_with("XA PREPARE", branch, "").await?;
+        let xid = xid(branch);
+        work.lease.run(&format!("XA END {xid}; {PREPARE} {xid}")).await?;
         work.stage = Stage::Prepared;
         Ok(String::new())
     }
@@ -207,12 +284,12 @@ impl Resource for MariaDb {
         work: &mut MariaDbWork,
         branch: &BranchName,
     ) -> Result<(), Failure> {
-        if work.stage == Stage::Reads {
-            let done = work.lease.conn.query_drop("COMMIT").await;
-            done.map_err(|error| failure(&error))?;
-        } else {
-            work.end_with("XA COMMIT", branch, " ONE PHASE").await?;
-        }
+        let xid = xid(branch);
+        let sql = match work.stage {
+            Stage::Reads => "COMMIT".to_owned(),
+            Stage::Works | Stage::Prepared => format!("XA END {xid}; XA COMMIT {xid} ONE PHASE"),
+        };
+        work.lease.run(&sql).await?;
         work.lease.is_clean = true;
         Ok(())
     }
@@ -224,116 +301,143 @@ impl Resource for MariaDb {
         outcome: Outcome,
     ) -> Result<Found, Failure> {
         let Some(work) = work else { return self.finish_left(branch, outcome).await };
-        let found = match work.stage {
-            Stage::Reads => {
-                let done = work.lease.conn.query_drop("ROLLBACK").await;
-                done.map(|()| Found::Branch).map_err(|error| failure(&error))
-            }
-            Stage::Works | Stage::Prepared => {
-                let name = held(branch, &work.lease.conn);
-                if work.stage == Stage::Works {
-                    // If it has ended already, this fails, and the next one does not.
-                    let _ = work.lease.conn.query_drop(format!("XA END {}", xid(&name))).await;
-                }
-                finish(&mut work.lease.conn, &name, outcome).await
-            }
+        if work.stage == Stage::Works {
+            // This fails if the branch has ended already, and the rollback works all the same.
+            let _ = work.lease.run(&format!("XA END {}", xid(branch))).await;
+        }
+        let sql = match work.stage {
+            Stage::Reads => "ROLLBACK".to_owned(),
+            Stage::Works | Stage::Prepared => finish(branch, outcome),
         };
-        work.lease.is_clean = found.is_ok();
-        found
+        let found = found(work.lease.run(&sql).await)?;
+        work.lease.is_clean = true;
+        if found == Found::Nothing && work.stage == Stage::Prepared {
+            // The answer is the same while another connection tries to finish the branch.
+            return self.finish_left(branch, outcome).await;
+        }
+        Ok(found)
     }
 
     async fn prepared(&self) -> Result<Vec<Prepared>, Failure> {
-        let mut lease = self.visit().await?;
-        let names = list(&mut lease.conn).await?;
-        lease.is_clean = true;
-        Ok(names.into_iter().map(|name| Prepared { name, age: None }).collect())
+        Ok(self.listing().await?.branches)
+    }
+
+    async fn listing(&self) -> Result<Listing, Failure> {
+        listing(&self.pool.query(LIST).await?)
+    }
+
+    async fn find(&self, branch: &BranchName) -> Result<Option<String>, Failure> {
+        Ok(matches!(self.look_for(branch).await?, Some((_, false))).then(String::new))
+    }
+
+    async fn disconnect(&self, branch: &BranchName) -> Result<(), Failure> {
+        let sql = format!("SELECT IS_USED_LOCK('{branch}')");
+        if first(&self.pool.query(&sql).await?).is_empty() {
+            return Ok(());
+        }
+        // A client may have rolled back in a way of its own, and kept the lock. Only the attempt to
+        // start a branch shows whether it is open.
+        let xid = xid(branch);
+        match self.pool.query(&format!("XA START {xid}; XA END {xid}; XA ROLLBACK {xid}")).await {
+            Err(fault) if fault.code == DUPLICATE_XID => {}
+            other => return Ok(other.map(drop)?),
+        }
+        // One request, so that the number cannot be from before a restart of the database.
+        let kill = format!("SET @quorate_holder = IS_USED_LOCK('{branch}'); KILL @quorate_holder");
+        match self.pool.execute(&kill).await {
+            Err(fault) if fault.code != UNKNOWN_CONNECTION => Err(fault.failure),
+            _ => Ok(()),
+        }
     }
 
     async fn advice(&self) -> Result<Advice, Failure> {
-        let mut lease = self.visit().await?;
         let mut advice = Advice::default();
-        let version = lease.conn.server_version();
-        if version < OLDEST {
-            let text =
-                "it forgets prepared transactions when their connection ends; use 10.5 or later";
-            advice.warnings.push(format!("version {}.{}: {text}", version.0, version.1));
-        }
-        let flush: Result<Option<i64>, Error> =
-            lease.conn.query_first("SELECT @@innodb_flush_log_at_trx_commit").await;
-        let flush = flush.map_err(|error| failure(&error))?;
-        if flush != Some(1) {
+        let rows = self.pool.query(DURABILITY).await?;
+        if first(&rows) != "1" {
             let text = "a crash of the machine loses transactions that have committed; set it to 1";
             advice.warnings.push(format!("innodb_flush_log_at_trx_commit: {text}"));
         }
-        // Only users with the right PROCESS may see this.
-        let waiting: Result<Vec<(String, String)>, Error> = lease.conn.query(WAITING).await;
-        advice.waiting = waiting.unwrap_or_default();
-        lease.is_clean = true;
+        // Only users with the privilege PROCESS may see the following.
+        let waiting = self.pool.query(WAITING).await.unwrap_or_default().into_iter();
+        advice
+            .waiting
+            .extend(waiting.filter_map(|row| <[String; 2]>::try_from(row).ok().map(Into::into)));
+        let listed = self.prepared().await?.len();
+        let detached = first(&self.pool.query(DETACHED).await.unwrap_or_default()).parse();
+        if detached.is_ok_and(|detached: usize| detached > listed) {
+            let text = "InnoDB has prepared transactions that XA RECOVER does not list; they keep \
+                        their locks, and reappear when the database restarts";
+            advice.warnings.push(text.to_owned());
+        }
         Ok(advice)
     }
 }
 
-impl MariaDbWork {
-    /// Ends the work, and does what comes next in the same request.
-    async fn end_with(
-        &mut self,
-        verb: &str,
-        branch: &BranchName,
-        how: &str,
-    ) -> Result<(), Failure> {
-        let conn = &mut self.lease.conn;
-        let xid = xid(&held(branch, conn));
-        let command = format!("XA END {xid}; {verb} {xid}{how}");
-        conn.query_drop(command).await.map_err(|error| failure(&error))
-    }
-}
-
-/// The branch with the connection that it belongs to.
-fn held(branch: &BranchName, conn: &Conn) -> BranchName {
-    BranchName { holder: conn.id(), ..branch.clone() }
-}
-
-/// Commits it or rolls it back by a connection that may do so.
-async fn finish(conn: &mut Conn, branch: &BranchName, outcome: Outcome) -> Result<Found, Failure> {
+fn finish(branch: &BranchName, outcome: Outcome) -> String {
     let verb = if outcome == Outcome::Commit { "XA COMMIT" } else { "XA ROLLBACK" };
-    match conn.query_drop(format!("{verb} {}", xid(branch))).await {
-        Ok(()) => Ok(Found::Branch),
-        Err(Error::Server(error)) if error.code == UNKNOWN_XID => Ok(Found::Nothing),
-        // The answer for a branch that has written nothing, if its connection has ended.
-        Err(Error::Server(error)) if error.code == ROLLED_BACK => Ok(Found::Branch),
-        Err(error) => Err(failure(&error)),
+    format!("{verb} {}", xid(branch))
+}
+
+/// What the answer to [`finish`] means.
+fn found(answer: Result<Rows, Fault>) -> Result<Found, Failure> {
+    match answer {
+        Ok(_) => Ok(Found::Branch),
+        Err(fault) if fault.code == UNKNOWN_XID => Ok(Found::Nothing),
+        // MariaDB's answer for a detached branch that has written nothing.
+        Err(fault) if fault.code == ROLLED_BACK => Ok(Found::Branch),
+        Err(fault) => Err(fault.failure),
     }
 }
 
-/// The names of all prepared transactions.
-async fn list(conn: &mut Conn) -> Result<Vec<String>, Failure> {
-    type Row = (i64, usize, usize, Vec<u8>);
-    let rows: Result<Vec<Row>, Error> = conn.query("XA RECOVER").await;
-    let rows = rows.map_err(|error| failure(&error))?;
-    let names = rows.into_iter().map(|(format, length, _, data)| {
-        let (transaction, part) = data.split_at(length.min(data.len()));
-        let [transaction, part] = [transaction, part].map(String::from_utf8_lossy);
-        // Somebody else's keeps its number, so that nobody takes it for ours.
+/// Reads the answer to [`LIST`].
+fn listing(rows: &Rows) -> Result<Listing, Failure> {
+    if !["0", "OFF"].contains(&variable(rows, "read_only")) {
+        let text = "it is read-only, and only the primary knows what is prepared";
+        return Err(Failure::Unclear(text.to_owned()));
+    }
+    let branches = rows.iter().filter_map(|row| {
+        let [format, length, _, data] = &row[..] else { return None };
+        let (transaction, part) = data.split_at_checked(length.parse().ok()?).unwrap_or((data, ""));
+        // The XID of other software keeps its format number, so that it is not taken for ours.
         let prefix = if format == FORMAT { String::new() } else { format!("{format}:") };
-        format!("{prefix}{transaction}/{part}")
+        Some(Prepared { name: format!("{prefix}{transaction}/{part}"), age: None })
     });
-    Ok(names.collect())
+    Ok(Listing { identity: first(rows).to_owned(), branches: branches.collect() })
+}
+
+fn variable<'a>(rows: &'a Rows, name: &str) -> &'a str {
+    rows.iter().find(|row| row.len() == 2 && row[0] == name).map_or("", |row| &row[1])
+}
+
+/// MariaDB's number for the server, MySQL's, or the address of a server that has neither.
+fn identity(rows: &Rows) -> String {
+    match (variable(rows, "server_uid"), variable(rows, "server_uuid")) {
+        ("", "") => format!("{}:{}", variable(rows, "hostname"), variable(rows, "port")),
+        ("", id) | (id, _) => id.to_owned(),
+    }
 }
 
 /// The identifier as `XA` takes it.
-pub(crate) fn xid(branch: &BranchName) -> String {
+fn xid(branch: &BranchName) -> String {
     format!("'{}','{}',{FORMAT}", branch.transaction(), branch.part())
 }
 
-fn is_usable(link: &Link) -> bool {
-    !link.conn.is_disconnected()
+fn seconds(time: Duration) -> u64 {
+    time.as_secs().min(2_000_000) + 1
 }
 
-/// Whether the database has refused it, or nobody knows.
-fn failure(error: &Error) -> Failure {
-    let Error::Server(error) = error else { return Failure::Unclear(error.to_string()) };
-    let text = format!("{} ({})", error.message, error.code);
-    if ENDS.contains(&error.code) { Failure::Unclear(text) } else { Failure::Refused(text) }
+/// Tells a refusal from an unknown outcome.
+fn fault(error: &Error) -> Fault {
+    let Error::Server(error) = error else {
+        return Fault { code: String::new(), failure: Failure::Unclear(error.to_string()) };
+    };
+    let mut text = format!("{} ({})", error.message, error.code);
+    if error.code == RESOURCE_MANAGER_ERROR {
+        text.push_str("; MySQL says this if the user lacks the privilege XA_RECOVER_ADMIN");
+    }
+    let is_unclear = ENDS.contains(&error.code);
+    let failure = if is_unclear { Failure::Unclear(text) } else { Failure::Refused(text) };
+    Fault { code: error.code.to_string(), failure }
 }
 
 impl Deref for MariaDbWork {
@@ -352,26 +456,38 @@ impl DerefMut for MariaDbWork {
 impl fmt::Debug for MariaDb {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         // The options may have a password.
-        f.debug_tuple("MariaDb").field(&self.shared.name).finish()
+        f.debug_tuple("MariaDb").field(&self.pool.driver.name).finish()
     }
 }
 
 /// Marks identifiers of this software: "Qtx" in ASCII.
-const FORMAT: i64 = 0x51_74_78;
-/// Since then, prepared transactions survive their connection.
+const FORMAT: &str = "5338232";
+/// Since then, MariaDB's prepared transactions survive their connection.
 const OLDEST: (u16, u16, u16) = (10, 5, 0);
-/// It does not tell which transaction is which branch.
-const WAITING: &str = "SELECT CONCAT('InnoDB transaction ', w.blocking_trx_id), \
-    LEFT(COALESCE(r.trx_query, ''), 200) FROM information_schema.innodb_lock_waits w \
+/// Only MariaDB runs what is in `/*M! */`, and only MySQL what is in `/*!80000 */`.
+const PREPARE: &str = "/*M! SET STATEMENT pseudo_slave_mode = 1 FOR */ XA PREPARE";
+const IDLE_LIMIT: &str = "/*M! idle_transaction_timeout */ /*!80000 wait_timeout */";
+const VARIABLES: &str = "SHOW VARIABLES WHERE Variable_name IN \
+    ('server_uid', 'server_uuid', 'hostname', 'port', 'xa_detach_on_prepare')";
+const LIST: &str = "SELECT 'read_only', @@read_only; XA RECOVER";
+const DURABILITY: &str = "SELECT @@innodb_flush_log_at_trx_commit";
+/// The database does not tell which InnoDB transaction is which branch.
+const WAITING: &str = "SELECT CONCAT('InnoDB transaction ', b.trx_id), \
+    LEFT(COALESCE(r.trx_query, ''), 200) FROM /*M! information_schema.innodb_lock_waits */ \
+    /*!80000 (SELECT requesting_engine_transaction_id requesting_trx_id, \
+    blocking_engine_transaction_id blocking_trx_id FROM performance_schema.data_lock_waits) */ w \
     JOIN information_schema.innodb_trx r ON r.trx_id = w.requesting_trx_id \
     JOIN information_schema.innodb_trx b ON b.trx_id = w.blocking_trx_id \
     WHERE b.trx_mysql_thread_id = 0";
-/// MariaDB itself takes 151 by default, from all its clients.
+/// Young ones are left out, because the table is a cache.
+const DETACHED: &str = "SELECT COUNT(*) FROM information_schema.innodb_trx WHERE \
+    trx_mysql_thread_id = 0 AND trx_state = 'RUNNING' AND trx_started < NOW() - INTERVAL 1 MINUTE";
+/// The databases themselves take 151 by default, from all their clients.
 const CONNECTIONS_MAX: usize = 50;
-const UNKNOWN_VARIABLE: u16 = 1193;
-const UNKNOWN_XID: u16 = 1397;
-const ROLLED_BACK: u16 = 1402;
-/// The server stops, or has too many connections, or has ended this one.
-const ENDS: [u16; 5] = [1040, 1053, 1152, 1927, 2013];
-/// A connection that is ended lets go of its branch a little later.
-const KILL_TAKES: Duration = Duration::from_millis(50);
+const UNKNOWN_CONNECTION: &str = "1094";
+const UNKNOWN_XID: &str = "1397";
+const RESOURCE_MANAGER_ERROR: u16 = 1401;
+const ROLLED_BACK: &str = "1402";
+const DUPLICATE_XID: &str = "1440";
+/// The server stops, has too many connections, has ended this one, or has interrupted the statement.
+const ENDS: [u16; 8] = [1040, 1053, 1152, 1180, 1317, 1927, 2013, 4031];

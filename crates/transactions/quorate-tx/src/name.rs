@@ -16,8 +16,7 @@ pub struct BranchName {
     pub id: Id,
     /// Its part.
     pub branch: Branch,
-    /// The connection that has to let it go before another one can finish it, as the database numbers
-    /// it; 0 if that does not matter.
+    /// 0, or in names from earlier releases the number of the connection that prepared the branch.
     pub holder: u32,
 }
 

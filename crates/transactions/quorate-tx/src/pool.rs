@@ -1,95 +1,189 @@
-//! Connections that are used again.
+//! A bounded pool of connections that replaces dead ones.
 
+use crate::Failure;
+use crate::slot::Boxed;
 use std::fmt;
 use std::ops::{Deref, DerefMut};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
+/// The rows of all results of some statements, as text. NULL is the empty string.
+pub(crate) type Rows = Vec<Vec<String>>;
+
+/// A failure with the database's error code, which is empty if the database sent none.
+#[derive(Debug)]
+pub(crate) struct Fault {
+    pub(crate) code: String,
+    pub(crate) failure: Failure,
+}
+
+/// What the pool needs from a database's client library.
+pub(crate) trait Driver: Send + Sync + 'static {
+    type Connection: Send;
+
+    fn connect(&self) -> Boxed<'_, Result<Self::Connection, Fault>>;
+    fn run<'a>(on: &'a mut Self::Connection, sql: &'a str) -> Boxed<'a, Result<Rows, Fault>>;
+    fn is_closed(connection: &Self::Connection) -> bool;
+}
+
 /// The connections to one database.
-pub(crate) struct Pool<C> {
-    idle: Mutex<Vec<C>>,
-    places: Arc<Semaphore>,
+pub(crate) struct Pool<D: Driver> {
+    pub(crate) driver: D,
+    idle: Mutex<Vec<(D::Connection, Instant)>>,
+    for_branches: Arc<Semaphore>,
+    /// Separate, because all branches may be waiting for the locks of one that must be finished.
+    for_queries: Arc<Semaphore>,
 }
 
-/// A connection that is in use. It goes back to the pool only if [`Lease::is_clean`] says so: after an
-/// error nobody knows what it still has open.
-pub(crate) struct Lease<C> {
+/// A connection that is in use. It returns to the pool only if [`Lease::is_clean`] is set, because
+/// after an error it may still have a transaction open.
+pub(crate) struct Lease<D: Driver> {
     /// Taken by `drop` only.
-    connection: Option<C>,
+    connection: Option<D::Connection>,
     pub(crate) is_clean: bool,
-    pool: Arc<Pool<C>>,
-    _place: Option<OwnedSemaphorePermit>,
+    is_reused: bool,
+    pool: Arc<Pool<D>>,
+    _permit: Option<OwnedSemaphorePermit>,
 }
 
-impl<C> Pool<C> {
-    pub(crate) fn new(size: usize) -> Arc<Pool<C>> {
-        let idle = Mutex::new(Vec::new());
-        Arc::new(Pool { idle, places: Arc::new(Semaphore::new(size)) })
+impl<D: Driver> Pool<D> {
+    pub(crate) fn new(driver: D, branches_max: usize) -> Arc<Pool<D>> {
+        let permits = |count: usize| Arc::new(Semaphore::new(count.min(Semaphore::MAX_PERMITS)));
+        let (for_branches, for_queries) = (permits(branches_max), permits(QUERIES_MAX));
+        Arc::new(Pool { driver, idle: Mutex::default(), for_branches, for_queries })
     }
 
-    /// Waits for a place, and takes a connection that `is_usable`, or makes one.
-    pub(crate) async fn take<E>(
-        self: &Arc<Pool<C>>,
-        is_usable: impl Fn(&C) -> bool,
-        connect: impl Future<Output = Result<C, E>>,
-    ) -> Result<Lease<C>, E> {
-        let place = Arc::clone(&self.places).acquire_owned().await.ok();
-        self.lease(place, is_usable, connect).await
+    /// Takes a connection for a branch, and runs the statements that begin it.
+    pub(crate) async fn begin(
+        self: &Arc<Pool<D>>,
+        sql: impl Fn(&mut D::Connection) -> String,
+    ) -> Result<Lease<D>, Fault> {
+        loop {
+            let mut lease = self.take(&self.for_branches).await?;
+            let sql = sql(&mut lease);
+            match lease.run(&sql).await {
+                Err(fault) if lease.was_dead(&fault) => {}
+                result => return result.map(|_| lease),
+            }
+        }
     }
 
-    /// The same without a place. Branches that nobody works on have to be finished even if all places
-    /// are taken by clients that wait for their locks.
-    pub(crate) async fn take_at_once<E>(
-        self: &Arc<Pool<C>>,
-        is_usable: impl Fn(&C) -> bool,
-        connect: impl Future<Output = Result<C, E>>,
-    ) -> Result<Lease<C>, E> {
-        self.lease(None, is_usable, connect).await
+    /// Runs statements that may be repeated, outside of any transaction.
+    pub(crate) async fn query(self: &Arc<Pool<D>>, sql: &str) -> Result<Rows, Fault> {
+        loop {
+            let mut lease = self.take(&self.for_queries).await?;
+            match lease.run_last(sql).await {
+                Err(fault) if lease.was_dead(&fault) => {}
+                result => return result,
+            }
+        }
     }
 
-    async fn lease<E>(
-        self: &Arc<Pool<C>>,
-        place: Option<OwnedSemaphorePermit>,
-        is_usable: impl Fn(&C) -> bool,
-        connect: impl Future<Output = Result<C, E>>,
-    ) -> Result<Lease<C>, E> {
-        let connection = match self.idle_one(is_usable) {
-            Some(connection) => connection,
-            None => connect.await?,
+    /// Like [`Pool::query`], but never twice: the caller must know whether a try was lost.
+    pub(crate) async fn execute(self: &Arc<Pool<D>>, sql: &str) -> Result<Rows, Fault> {
+        self.take(&self.for_queries).await?.run_last(sql).await
+    }
+
+    async fn take(self: &Arc<Pool<D>>, permits: &Arc<Semaphore>) -> Result<Lease<D>, Fault> {
+        let permit = Arc::clone(permits).acquire_owned().await.ok();
+        let (connection, is_reused) = match self.take_idle().await {
+            Some(connection) => (connection, true),
+            None => (self.driver.connect().await?, false),
         };
-        let pool = Arc::clone(self);
-        Ok(Lease { connection: Some(connection), is_clean: false, pool, _place: place })
+        let (connection, pool) = (Some(connection), Arc::clone(self));
+        Ok(Lease { connection, is_clean: false, is_reused, pool, _permit: permit })
     }
 
-    fn idle_one(&self, is_usable: impl Fn(&C) -> bool) -> Option<C> {
-        let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
-        std::iter::from_fn(|| idle.pop()).find(is_usable)
+    async fn take_idle(&self) -> Option<D::Connection> {
+        let (mut connection, since) = {
+            let mut idle = self.idle();
+            std::iter::from_fn(|| idle.pop()).find(|(connection, _)| !D::is_closed(connection))?
+        };
+        // A firewall or a failover can drop a connection silently, and a statement would hang.
+        if since.elapsed() > CHECK_AFTER {
+            let answer = tokio::time::timeout(CHECK_MAX, D::run(&mut connection, "SELECT 1")).await;
+            if !matches!(answer, Ok(Ok(_))) {
+                self.idle().clear();
+                return None;
+            }
+        }
+        Some(connection)
+    }
+
+    fn idle(&self) -> MutexGuard<'_, Vec<(D::Connection, Instant)>> {
+        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl<C> Deref for Lease<C> {
-    type Target = C;
-    fn deref(&self) -> &C {
+impl<D: Driver> Lease<D> {
+    pub(crate) async fn run(&mut self, sql: &str) -> Result<Rows, Fault> {
+        let result = D::run(self, sql).await;
+        if result.as_ref().is_err_and(Fault::is_unclear) {
+            // What ended this connection has usually ended the idle ones too.
+            self.pool.idle().clear();
+        }
+        result
+    }
+
+    /// Runs statements after which no transaction is open, whether they succeed or are refused.
+    pub(crate) async fn run_last(&mut self, sql: &str) -> Result<Rows, Fault> {
+        let result = self.run(sql).await;
+        self.is_clean = !result.as_ref().is_err_and(Fault::is_unclear);
+        result
+    }
+
+    fn was_dead(&self, fault: &Fault) -> bool {
+        self.is_reused && fault.is_unclear()
+    }
+}
+
+impl Fault {
+    fn is_unclear(&self) -> bool {
+        matches!(self.failure, Failure::Unclear(_))
+    }
+}
+
+impl From<Fault> for Failure {
+    fn from(fault: Fault) -> Failure {
+        fault.failure
+    }
+}
+
+/// The first value of the first row.
+pub(crate) fn first(rows: &Rows) -> &str {
+    rows.first().and_then(|row| row.first()).map_or("", String::as_str)
+}
+
+impl<D: Driver> Deref for Lease<D> {
+    type Target = D::Connection;
+    fn deref(&self) -> &D::Connection {
         self.connection.as_ref().expect("it is there until the drop")
     }
 }
 
-impl<C> DerefMut for Lease<C> {
-    fn deref_mut(&mut self) -> &mut C {
+impl<D: Driver> DerefMut for Lease<D> {
+    fn deref_mut(&mut self) -> &mut D::Connection {
         self.connection.as_mut().expect("it is there until the drop")
     }
 }
 
-impl<C> Drop for Lease<C> {
+impl<D: Driver> Drop for Lease<D> {
     fn drop(&mut self) {
         if let (true, Some(connection)) = (self.is_clean, self.connection.take()) {
-            self.pool.idle.lock().unwrap_or_else(PoisonError::into_inner).push(connection);
+            self.pool.idle().push((connection, Instant::now()));
         }
     }
 }
 
-impl<C> fmt::Debug for Lease<C> {
+impl<D: Driver> fmt::Debug for Lease<D> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Lease").field("is_clean", &self.is_clean).finish_non_exhaustive()
     }
 }
+
+/// Connections for listing and finishing branches, in addition to those of the branches.
+const QUERIES_MAX: usize = 10;
+/// A connection that was idle for this long is checked before it is used.
+const CHECK_AFTER: Duration = Duration::from_secs(1);
+const CHECK_MAX: Duration = Duration::from_secs(1);

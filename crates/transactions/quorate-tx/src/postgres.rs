@@ -1,21 +1,24 @@
 //! PostgreSQL, by `PREPARE TRANSACTION`.
+//!
+//! All statements use the simple query protocol, and no setting outlasts its transaction, so that
+//! PgBouncer may be in transaction mode.
 
 use crate::error::{SetupError, resource_name};
-use crate::pool::{Lease, Pool};
+use crate::pool::{Driver, Fault, Lease, Pool, Rows, first};
+use crate::resource::LastSeen;
+use crate::slot::Boxed;
 use crate::trust;
-use crate::{Advice, BranchName, Failure, Found, Prepared, Resource};
+use crate::{Advice, BranchName, Failure, Found, Listing, Prepared, Resource, Statements};
 use atomic_commit::Outcome;
 use std::fmt;
 use std::ops::Deref;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
-use tokio::sync::OnceCell;
-use tokio_postgres::config::SslMode;
+use tokio_postgres::config::{SslMode, TargetSessionAttrs};
 use tokio_postgres::error::SqlState;
 use tokio_postgres::tls::MakeTlsConnect;
-use tokio_postgres::{Client, Config, NoTls, SimpleQueryMessage, Socket, Statement};
+use tokio_postgres::{Client, Config, NoTls, SimpleQueryMessage, Socket};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
 /// A PostgreSQL database, of version 10 or later, with `max_prepared_transactions` above 0.
@@ -24,47 +27,37 @@ use tokio_postgres_rustls::MakeRustlsConnect;
 /// or `NOTIFY` cannot be: PostgreSQL refuses that.
 #[derive(Clone)]
 pub struct Postgres {
-    shared: Arc<Shared>,
+    pool: Arc<Pool<Server>>,
 }
 
-struct Shared {
+struct Server {
     name: String,
     config: Config,
     /// How to encrypt connections, if they have to be.
     tls: Option<MakeRustlsConnect>,
     /// Statements for each new connection.
     setup: String,
-    identity: OnceCell<String>,
-    /// The last transaction has written something. Then the next one will have, too: it is not asked,
-    /// and if that was wrong, it is only prepared for nothing.
+    identity: LastSeen,
+    /// The last transaction has written something. Then the next one is assumed to write too, which
+    /// saves a round trip, and at worst prepares a branch needlessly.
     writes: AtomicBool,
-    pool: Arc<Pool<Link>>,
-}
-
-/// A connection.
-#[derive(Debug)]
-struct Link {
-    client: Client,
-    /// Asks for the number of the transaction.
-    number: Statement,
-    /// How many seconds PostgreSQL waits for this process within a transaction.
-    patience: u64,
 }
 
 /// A connection with an open transaction. It is a [`Client`] of `tokio_postgres`.
 #[derive(Debug)]
 pub struct PostgresWork {
-    lease: Lease<Link>,
+    lease: Lease<Server>,
     is_prepared: bool,
-    /// The number of the transaction, once it has written.
+    /// The transaction ID, once it has written.
     number: String,
 }
 
 impl Postgres {
     /// A database with this name, and what `tokio_postgres` needs to reach it: a text such as
-    /// `host=db1 user=app dbname=bank`, or a URL. With `sslmode=require` or `sslrootcert=FILE` its
-    /// connections are encrypted, and the server must have a certificate that these authorities vouch
-    /// for, or those that the operating system trusts.
+    /// `host=db1 user=app dbname=bank`, or a URL. Of several hosts, the primary is used.
+    ///
+    /// With `sslmode=require` or `sslrootcert=FILE` its connections are encrypted, and the server must
+    /// have a certificate from these authorities, or from those that the operating system trusts.
     ///
     /// # Errors
     /// If one of them cannot be used.
@@ -73,7 +66,8 @@ impl Postgres {
     }
 
     /// The same with statements for each new connection, such as `SET
-    /// default_transaction_isolation = serializable`, and with a limit on connections.
+    /// default_transaction_isolation = serializable`, and with a limit on open branches. Up to 10
+    /// more connections list and finish branches.
     ///
     /// # Errors
     /// As for [`Postgres::new`].
@@ -87,77 +81,95 @@ impl Postgres {
         let trust::Split { rest, root } = trust::split(parameters);
         let fail = |text| SetupError::Parameters(name.clone(), text);
         // The error of the library repeats no value.
-        let config = rest.parse::<Config>().map_err(|error| fail(words(&error)))?;
+        let mut config = rest.parse::<Config>().map_err(|error| fail(words(&error)))?;
+        let hosts = config.get_hosts().len().max(config.get_hostaddrs().len());
+        if hosts > 1 && config.get_target_session_attrs() == TargetSessionAttrs::Any {
+            config.target_session_attrs(TargetSessionAttrs::ReadWrite);
+        }
+        if hosts > 1 && config.get_connect_timeout().is_none() {
+            config.connect_timeout(NEXT_HOST_AFTER);
+        }
         let is_secure = config.get_ssl_mode() == SslMode::Require || root.is_some();
+        config.ssl_mode(if is_secure { SslMode::Require } else { SslMode::Disable });
         let tls = is_secure.then(|| trust::config(root.as_deref()).map(MakeRustlsConnect::new));
         let tls = tls.transpose().map_err(fail)?;
-        let (setup, pool) = (setup.to_owned(), Pool::new(connections_max));
-        let (identity, writes) = (OnceCell::new(), AtomicBool::new(true));
-        Ok(Postgres {
-            shared: Arc::new(Shared { name, config, tls, setup, identity, writes, pool }),
-        })
+        let (identity, writes) = (LastSeen::default(), AtomicBool::new(true));
+        let server = Server { name, config, tls, setup: setup.to_owned(), identity, writes };
+        Ok(Postgres { pool: Pool::new(server, connections_max) })
     }
 
-    /// Boxed, or each crate that awaits it would compile the driver's whole handshake again.
-    fn connect(
-        &self,
-    ) -> Pin<Box<dyn Future<Output = Result<Link, tokio_postgres::Error>> + Send + '_>> {
-        Box::pin(self.new_link())
+    /// The statements with which a client works on a branch on its own connection.
+    pub(crate) fn statements(branch: &BranchName, time: Option<Duration>) -> Statements {
+        // SET takes no snapshot, so the client can still choose an isolation level.
+        let mut begin =
+            vec!["BEGIN".to_owned(), format!("SET LOCAL application_name = '{branch}'")];
+        begin.extend(time.map(idle_limit));
+        let roll_back = vec!["ROLLBACK".to_owned()];
+        let prepare = vec![format!("PREPARE TRANSACTION '{branch}'")];
+        Statements { begin, prepare, abandon: roll_back.clone(), roll_back }
     }
 
-    async fn new_link(&self) -> Result<Link, tokio_postgres::Error> {
-        let client = match &self.shared.tls {
-            Some(tls) => {
-                open(self.shared.config.clone().ssl_mode(SslMode::Require), tls.clone()).await?
-            }
-            None => open(self.shared.config.clone().ssl_mode(SslMode::Disable), NoTls).await?,
-        };
-        if !self.shared.setup.is_empty() {
-            client.batch_execute(&self.shared.setup).await?;
-        }
-        let number = client.prepare("SELECT txid_current_if_assigned()").await?;
-        Ok(Link { client, number, patience: 0 })
-    }
-
-    /// A connection for one statement outside of any transaction.
-    async fn visit(&self) -> Result<Lease<Link>, Failure> {
-        let pool = &self.shared.pool;
-        let taken = pool.take_at_once(|link| !link.client.is_closed(), self.connect()).await;
-        taken.map_err(|error| failure(&error))
-    }
-
-    /// Whether the transaction of this number has committed. `None` if it is too old to tell.
+    /// Whether the transaction with this ID has committed. `None` if it is too old to tell.
     async fn status(&self, number: &str) -> Result<Option<Outcome>, Failure> {
+        // A record in the ensemble may hold any text.
+        let Ok(number) = number.parse::<u64>() else { return Ok(None) };
         for _ in 0..STATUS_TRIES {
-            let mut lease = self.visit().await?;
-            let answer = first(&lease.client, &format!("SELECT txid_status({number})")).await;
-            lease.is_clean = answer.is_ok();
-            match answer.map_err(|error| failure(&error))?.as_deref() {
-                Some("committed") => return Ok(Some(Outcome::Commit)),
-                Some("aborted") => return Ok(Some(Outcome::Abort)),
-                Some("in progress") => tokio::time::sleep(STATUS_PAUSE).await,
+            let sql = format!("SELECT txid_status({number}), pg_is_in_recovery()");
+            let rows = self.pool.query(&sql).await?;
+            if rows.first().and_then(|row| row.get(1)).is_none_or(|standby| standby != "f") {
+                return Err(standby());
+            }
+            match first(&rows) {
+                "committed" => return Ok(Some(Outcome::Commit)),
+                "aborted" => return Ok(Some(Outcome::Abort)),
+                "in progress" => tokio::time::sleep(STATUS_PAUSE).await,
                 _ => return Ok(None),
             }
         }
         Err(Failure::Unclear("its transaction is still in progress".to_owned()))
     }
 
-    /// Asks for the number of the transaction, and sends what comes next right behind it. Alone, `PREPARE
-    /// TRANSACTION` and `COMMIT` roll back if an earlier statement has failed, and report no error; the
-    /// question does.
+    /// Asks for the transaction ID, and runs `command` in the same request. After a failed statement,
+    /// `PREPARE TRANSACTION` and `COMMIT` would roll back without an error; the query fails instead.
     async fn end_with(&self, work: &mut PostgresWork, command: &str) -> Result<(), Failure> {
-        let Link { client, number, .. } = &*work.lease;
-        let ask = client.query_one(number, &[]);
-        let (asked, done) = if command.is_empty() {
-            (ask.await, Ok(()))
-        } else {
-            tokio::join!(ask, client.batch_execute(command))
-        };
-        let number: Option<i64> = asked.map_err(|error| failure(&error))?.get(0);
-        done.map_err(|error| failure(&error))?;
-        self.shared.writes.store(number.is_some(), Ordering::Relaxed);
-        work.number = number.map(|number| number.to_string()).unwrap_or_default();
+        let rows = work.lease.run(&format!("SELECT txid_current_if_assigned(); {command}")).await?;
+        first(&rows).clone_into(&mut work.number);
+        self.pool.driver.writes.store(!work.number.is_empty(), Ordering::Relaxed);
         Ok(())
+    }
+}
+
+impl Driver for Server {
+    type Connection = Client;
+
+    fn connect(&self) -> Boxed<'_, Result<Client, Fault>> {
+        Box::pin(async {
+            let client = match &self.tls {
+                Some(tls) => open(&self.config, tls.clone()).await,
+                None => open(&self.config, NoTls).await,
+            };
+            let mut client = client.map_err(|error| fault(&error))?;
+            if !self.setup.is_empty() {
+                Server::run(&mut client, &self.setup).await?;
+            }
+            self.identity.set(first(&Server::run(&mut client, IDENTITY).await?));
+            Ok(client)
+        })
+    }
+
+    fn run<'a>(client: &'a mut Client, sql: &'a str) -> Boxed<'a, Result<Rows, Fault>> {
+        Box::pin(async {
+            let messages = client.simple_query(sql).await.map_err(|error| fault(&error))?;
+            let rows = messages.iter().filter_map(|message| {
+                let SimpleQueryMessage::Row(row) = message else { return None };
+                Some((0..row.len()).map(|at| row.get(at).unwrap_or_default().to_owned()).collect())
+            });
+            Ok(rows.collect())
+        })
+    }
+
+    fn is_closed(client: &Client) -> bool {
+        client.is_closed()
     }
 }
 
@@ -165,33 +177,18 @@ impl Resource for Postgres {
     type Work = PostgresWork;
 
     fn name(&self) -> &str {
-        &self.shared.name
+        &self.pool.driver.name
     }
 
     async fn identity(&self) -> Result<String, Failure> {
-        let ask = async || {
-            let mut lease = self.visit().await?;
-            let answer = first(&lease.client, IDENTITY).await.map_err(|error| failure(&error))?;
-            lease.is_clean = true;
-            Ok(answer.unwrap_or_default())
-        };
-        self.shared.identity.get_or_try_init(ask).await.cloned()
+        match self.pool.driver.identity.get() {
+            Some(identity) => Ok(identity),
+            None => Ok(first(&self.pool.query(IDENTITY).await?).to_owned()),
+        }
     }
 
     async fn begin(&self, _branch: &BranchName, time: Duration) -> Result<PostgresWork, Failure> {
-        let pool = &self.shared.pool;
-        let taken = pool.take(|link| !link.client.is_closed(), self.connect()).await;
-        let mut lease = taken.map_err(|error| failure(&error))?;
-        // If this process stands still, its locks must not last for ever. Whole seconds mostly are those of
-        // the last transaction, and need not be set again.
-        let patience = (time.as_secs() + 1).min(2_000_000);
-        let begin = if lease.patience == patience {
-            "BEGIN".to_owned()
-        } else {
-            lease.patience = patience;
-            format!("SET idle_in_transaction_session_timeout = '{patience}s'; BEGIN")
-        };
-        lease.client.batch_execute(&begin).await.map_err(|error| failure(&error))?;
+        let lease = self.pool.begin(|_| format!("BEGIN; {}", idle_limit(time))).await?;
         Ok(PostgresWork { lease, is_prepared: false, number: String::new() })
     }
 
@@ -200,7 +197,7 @@ impl Resource for Postgres {
         work: &mut PostgresWork,
         _branch: &BranchName,
     ) -> Result<bool, Failure> {
-        if self.shared.writes.load(Ordering::Relaxed) {
+        if self.pool.driver.writes.load(Ordering::Relaxed) {
             return Ok(true);
         }
         self.end_with(work, "").await?;
@@ -222,22 +219,17 @@ impl Resource for Postgres {
         work: &mut PostgresWork,
         _branch: &BranchName,
     ) -> Result<(), Failure> {
-        // With its number, anybody can ask what has become of it if the connection is lost now.
+        // With its ID, another connection can ask for the outcome if this one is lost now.
         if work.number.is_empty() {
             self.end_with(work, "").await?;
         }
-        let Err(error) = work.lease.client.batch_execute("COMMIT").await else {
-            work.lease.is_clean = true;
-            return Ok(());
-        };
-        let failure = failure(&error);
-        let (Failure::Unclear(why), false) = (&failure, work.number.is_empty()) else {
-            return Err(failure);
-        };
-        match self.status(&work.number).await? {
-            Some(Outcome::Commit) => Ok(()),
-            Some(Outcome::Abort) => Err(Failure::Refused(why.clone())),
-            None => Err(failure),
+        let Err(Fault { failure, .. }) = work.lease.run_last("COMMIT").await else { return Ok(()) };
+        let Failure::Unclear(why) = &failure else { return Err(failure) };
+        // If the status cannot be read, the commit may still have happened.
+        match self.status(&work.number).await {
+            Ok(Some(Outcome::Commit)) => Ok(()),
+            Ok(Some(Outcome::Abort)) => Err(Failure::Refused(why.clone())),
+            Ok(None) | Err(_) => Err(failure),
         }
     }
 
@@ -247,59 +239,69 @@ impl Resource for Postgres {
         branch: &BranchName,
         outcome: Outcome,
     ) -> Result<Found, Failure> {
-        let mut visit;
-        let (lease, is_prepared) = match work {
-            Some(work) => (&mut work.lease, work.is_prepared),
-            None => {
-                visit = self.visit().await?;
-                (&mut visit, true)
-            }
-        };
-        let command = match (outcome, is_prepared) {
+        let command = match (outcome, work.as_ref().is_none_or(|work| work.is_prepared)) {
             (Outcome::Commit, _) => format!("COMMIT PREPARED '{branch}'"),
             (Outcome::Abort, true) => format!("ROLLBACK PREPARED '{branch}'"),
             (Outcome::Abort, false) => "ROLLBACK".to_owned(),
         };
-        let done = lease.client.batch_execute(&command).await;
-        lease.is_clean = !lease.client.is_closed();
+        // A standby refuses both commands with another code than that for a missing branch.
+        let done = match work {
+            Some(work) => work.lease.run_last(&command).await,
+            None => self.pool.execute(&command).await,
+        };
         match done {
-            Ok(()) => Ok(Found::Branch),
-            Err(error) if error.code() == Some(&SqlState::UNDEFINED_OBJECT) => Ok(Found::Nothing),
-            Err(error) => Err(failure(&error)),
+            Ok(_) => Ok(Found::Branch),
+            Err(fault) if fault.code == SqlState::UNDEFINED_OBJECT.code() => Ok(Found::Nothing),
+            Err(fault) => Err(fault.failure),
         }
     }
 
     async fn prepared(&self) -> Result<Vec<Prepared>, Failure> {
-        let mut lease = self.visit().await?;
-        let rows = lease.client.simple_query(PREPARED).await.map_err(|error| failure(&error))?;
-        lease.is_clean = true;
-        let rows = rows.iter().filter_map(|message| {
-            let SimpleQueryMessage::Row(row) = message else { return None };
-            let age = row.get(1).and_then(|age| age.parse().ok());
-            Some(Prepared { name: row.get(0)?.to_owned(), age: age.map(Duration::from_millis) })
+        Ok(self.listing().await?.branches)
+    }
+
+    async fn listing(&self) -> Result<Listing, Failure> {
+        let mut rows = self.pool.query(&format!("{IDENTITY}; {PREPARED}")).await?.into_iter();
+        let Some(Ok([identity, is_standby])) = rows.next().map(<[String; 2]>::try_from) else {
+            return Err(Failure::Unclear("it does not say which server it is".to_owned()));
+        };
+        if is_standby != "f" {
+            return Err(standby());
+        }
+        let branches = rows.filter_map(|row| {
+            let [name, age]: [String; 2] = row.try_into().ok()?;
+            Some(Prepared { name, age: age.parse().ok().map(Duration::from_millis) })
         });
-        Ok(rows.collect())
+        Ok(Listing { identity, branches: branches.collect() })
+    }
+
+    async fn find(&self, branch: &BranchName) -> Result<Option<String>, Failure> {
+        let rows = self.pool.query(&format!("{RECEIPT} AND gid = '{branch}'")).await?;
+        Ok((!rows.is_empty()).then(|| first(&rows).to_owned()))
+    }
+
+    async fn disconnect(&self, branch: &BranchName) -> Result<(), Failure> {
+        // The name is local to the transaction, so a client that has moved on does not have it.
+        let sql = "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name =";
+        self.pool.query(&format!("{sql} '{branch}'")).await?;
+        Ok(())
     }
 
     async fn outcome(&self, receipt: &str) -> Result<Option<Outcome>, Failure> {
-        if receipt.is_empty() { Ok(None) } else { self.status(receipt).await }
+        self.status(receipt).await
     }
 
     async fn advice(&self) -> Result<Advice, Failure> {
-        let mut lease = self.visit().await?;
         let mut advice = Advice::default();
         for (setting, bad, text) in SETTINGS {
-            let value = first(&lease.client, &format!("SHOW {setting}")).await;
-            if value.map_err(|error| failure(&error))?.as_deref() == Some(bad) {
+            if first(&self.pool.query(&format!("SHOW {setting}")).await?) == bad {
                 advice.warnings.push(format!("{setting} = {bad}: {text}"));
             }
         }
-        let rows = lease.client.simple_query(WAITING).await.map_err(|error| failure(&error))?;
-        advice.waiting.extend(rows.iter().filter_map(|message| {
-            let SimpleQueryMessage::Row(row) = message else { return None };
-            Some((row.get(0)?.to_owned(), row.get(1)?.to_owned()))
-        }));
-        lease.is_clean = true;
+        let rows = self.pool.query(WAITING).await?.into_iter();
+        advice
+            .waiting
+            .extend(rows.filter_map(|row| <[String; 2]>::try_from(row).ok().map(Into::into)));
         Ok(advice)
     }
 }
@@ -307,14 +309,14 @@ impl Resource for Postgres {
 impl Deref for PostgresWork {
     type Target = Client;
     fn deref(&self) -> &Client {
-        &self.lease.client
+        &self.lease
     }
 }
 
 impl fmt::Debug for Postgres {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         // The parameters may have a password.
-        f.debug_tuple("Postgres").field(&self.shared.name).finish()
+        f.debug_tuple("Postgres").field(&self.pool.driver.name).finish()
     }
 }
 
@@ -331,23 +333,30 @@ where
     Ok(client)
 }
 
-/// The first value of the first row.
-async fn first(client: &Client, query: &str) -> Result<Option<String>, tokio_postgres::Error> {
-    let rows = client.simple_query(query).await?;
-    Ok(rows.iter().find_map(|message| {
-        let SimpleQueryMessage::Row(row) = message else { return None };
-        row.get(0).map(str::to_owned)
-    }))
+/// Releases the locks of a client that hangs.
+fn idle_limit(time: Duration) -> String {
+    let seconds = time.as_secs().min(2_000_000) + 1;
+    format!("SET LOCAL idle_in_transaction_session_timeout = '{seconds}s'")
 }
 
-/// Whether the database has refused it, or nobody knows.
-fn failure(error: &tokio_postgres::Error) -> Failure {
-    let Some(reason) = error.as_db_error() else { return Failure::Unclear(words(error)) };
+/// A standby has its primary's identity, but lags, and lists no prepared transactions.
+fn standby() -> Failure {
+    Failure::Unclear("it is a standby, and only the primary knows what is prepared".to_owned())
+}
+
+/// Tells a refusal from an unknown outcome.
+fn fault(error: &tokio_postgres::Error) -> Fault {
+    let Some(reason) = error.as_db_error() else {
+        return Fault { code: String::new(), failure: Failure::Unclear(words(error)) };
+    };
     let code = reason.code().code();
     let text = format!("{} ({code})", reason.message());
-    // These end the connection, or say that somebody else is at it.
-    let is_unclear = ["57", "08", "55", "53"].iter().any(|class| code.starts_with(class));
-    if is_unclear { Failure::Unclear(text) } else { Failure::Refused(text) }
+    // These end the connection, or say that another one is finishing the branch, or that the server
+    // is a standby.
+    let classes = ["57", "08", "55", "53", "25P03", "25006"];
+    let is_unclear = classes.iter().any(|class| code.starts_with(class));
+    let failure = if is_unclear { Failure::Unclear(text) } else { Failure::Refused(text) };
+    Fault { code: code.to_owned(), failure }
 }
 
 /// An error with its causes: the library keeps these apart.
@@ -358,9 +367,11 @@ fn words(error: &dyn std::error::Error) -> String {
 
 /// PostgreSQL itself takes 100 by default, from all its clients.
 const CONNECTIONS_MAX: usize = 50;
+/// Without a limit, a host that is switched off would hide the ones after it for minutes.
+const NEXT_HOST_AFTER: Duration = Duration::from_secs(3);
 /// A cluster has its number from `initdb`, and its standbys have the same.
 const IDENTITY: &str = "SELECT system_identifier || '.' || (SELECT oid FROM pg_database \
-    WHERE datname = current_database()) FROM pg_control_system()";
+    WHERE datname = current_database()), pg_is_in_recovery() FROM pg_control_system()";
 /// Settings that are wrong for this, and why.
 const SETTINGS: [(&str, &str, &str); 3] = [
     (
@@ -371,12 +382,17 @@ const SETTINGS: [(&str, &str, &str); 3] = [
     ("fsync", "off", "a crash of the machine loses transactions that have committed"),
     ("full_page_writes", "off", "a crash of the machine can destroy the database"),
 ];
-/// Who waits for a row that a prepared transaction has changed, waits for its number.
+/// A client that waits for a row that a prepared transaction has changed waits for its ID.
 const WAITING: &str = "SELECT p.gid, left(a.query, 200) FROM pg_locks l \
     JOIN pg_prepared_xacts p ON l.locktype = 'transactionid' AND l.transactionid = p.transaction \
     JOIN pg_stat_activity a ON a.pid = l.pid WHERE NOT l.granted";
 const PREPARED: &str = "SELECT gid, (extract(epoch FROM now() - prepared) * 1000)::bigint \
     FROM pg_prepared_xacts WHERE database = current_database()";
+/// The 64-bit ID of a prepared transaction. The view has its low 32 bits, and it is less than 2^31
+/// away from the newest ID.
+const RECEIPT: &str = "SELECT n + ((transaction::text::bigint - n + 2147483648) & 4294967295) \
+    - 2147483648 FROM pg_prepared_xacts, txid_snapshot_xmax(txid_current_snapshot()) n \
+    WHERE database = current_database()";
 /// So often, and with such pauses, it asks for a transaction whose connection was lost.
 const STATUS_TRIES: u32 = 20;
 const STATUS_PAUSE: Duration = Duration::from_millis(50);

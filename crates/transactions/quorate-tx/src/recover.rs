@@ -1,9 +1,12 @@
 //! Finishes what processes have left behind: see `atomic_commit::sweep` for the order of the steps.
 
 use crate::coordinator::{Coordinator, Shared};
+use crate::ledger::Records;
+use crate::marks::Mark;
+use crate::outcomes::Expiry;
 use crate::record::Place;
-use crate::slot::Database;
-use crate::{BranchName, Domain, Error, Failure, Found, Prepared, show_id};
+use crate::slot::{Database, contradiction, report_text};
+use crate::{BranchName, Domain, Error, Failure, Found, Listing, Prepared, show_id};
 use atomic_commit::Outcome;
 use atomic_commit::manager::Branch;
 use atomic_commit::sweep::{Id, Listed, Step, plan};
@@ -25,8 +28,8 @@ pub(crate) struct Sweep {
     rests: (u32, u32),
 }
 
-/// What a sweep sees at first: processes that have left records, and branches.
-type Sight = (Vec<u64>, BTreeSet<(Place, Id, Branch)>);
+/// What a sweep sees at first: processes that have left records, branches, and servers that answer.
+type Sight = (Vec<u64>, BTreeSet<(Place, Id, Branch)>, BTreeSet<Place>);
 
 /// What a process knows of the others after a sweep.
 pub(crate) struct Others {
@@ -88,7 +91,7 @@ impl Shared {
         };
         let gone: Vec<u64> = folders.difference(&living).copied().collect();
         let found = self.list(seat.domain, &mut swept).await;
-        let mine = self.ledger.mine();
+        let mine = self.ledger.mine(seat.domain);
         let is_under_way = |id: Id| self.under_way().contains_key(&id);
         let is_left = |id: Id| match living.contains(&id.epoch) {
             true => mine.contains(&id.epoch) && !is_under_way(id),
@@ -97,7 +100,8 @@ impl Shared {
         let keys = found.iter().flat_map(|one| {
             one.branches.keys().map(|(id, branch)| (one.place.clone(), *id, *branch))
         });
-        let sight = (gone.clone(), keys.filter(|(_, id, _)| is_left(*id)).collect::<BTreeSet<_>>());
+        let places = found.iter().map(|one| one.place.clone()).collect();
+        let sight: Sight = (gone.clone(), keys.filter(|(_, id, _)| is_left(*id)).collect(), places);
         // Mostly, this is all.
         if sight.0.is_empty() && sight.1.is_empty() {
             *last = Sweep::default();
@@ -107,20 +111,75 @@ impl Shared {
             last.rests.0 -= 1;
             return Ok((swept, others));
         }
-        let view = self.ledger.view(&seat.client, |epoch| mine.contains(&epoch)).await?;
+        let (view, records) = self.ledger.view(&seat.client, |epoch| mine.contains(&epoch)).await?;
         let found = self.list(seat.domain, &mut Swept::default()).await;
         let listed: Listed<Place> = found
             .iter()
             .map(|one| (one.place.clone(), one.branches.keys().copied().collect()))
             .collect();
-        let steps = plan(&view, &listed, &mine, is_under_way);
-        let forget = self.finish(steps, &found, &mut last, &mut swept).await;
+        let mut steps = plan(&view, &listed, &mine, is_under_way);
+        self.heed_marks(&seat.client, &records, &mut steps).await?;
+        let has_work = steps.iter().any(|step| matches!(step, Step::Finish(..)));
+        let finished = self.finish(steps, &found, &mut last, &mut swept).await;
+        let forget = self.verify(finished, &records, &found, &mut swept).await?;
         swept.forgotten = forget.len();
         self.forget(&seat.client, &forget, &gone).await?;
-        let has_done = swept.committed + swept.rolled_back + swept.forgotten > 0;
-        let rests = if has_done { 0 } else { (last.rests.1 * 2 + 1).min(RESTS_MAX) };
+        let rests =
+            if has_work || swept.forgotten > 0 { 0 } else { (last.rests.1 * 2 + 1).min(RESTS_MAX) };
         (last.seen, last.rests) = (Some(sight), (rests, rests));
         Ok((swept, others))
+    }
+
+    /// A branch without a record is rolled back, unless its transaction has committed and is forgotten.
+    async fn heed_marks(
+        &self,
+        client: &Client,
+        records: &Records,
+        steps: &mut [Step<Place>],
+    ) -> Result<(), Error> {
+        for step in steps {
+            let Step::Finish(place, id, branch, outcome) = step else { continue };
+            if records.get(id).is_some_and(|record| record.outcome == Outcome::Commit) {
+                continue;
+            }
+            match self.ledger.mark(client, *id).await? {
+                Some(Mark::Committed) => *outcome = Outcome::Commit,
+                Some(Mark::CommittedLent) => *step = Step::Ask(place.clone(), *id, *branch),
+                Some(Mark::CommittedShared | Mark::Aborted) | None => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// Asks the databases whether the branches of these records have really committed, and reports
+    /// those that have not. Returns the records that may go.
+    async fn verify(
+        &self,
+        ids: Vec<Id>,
+        records: &Records,
+        found: &[Left],
+        swept: &mut Swept,
+    ) -> Result<Vec<Id>, Error> {
+        let mut verified = Vec::new();
+        'records: for (id, record) in ids.into_iter().filter_map(|id| records.get_key_value(&id)) {
+            for part in record.branches.iter().filter(|part| !part.receipt.is_empty()) {
+                let Some(one) = found.iter().find(|one| one.place == part.place) else { continue };
+                let name = &part.place.name;
+                match contradiction(&one.database.outcome(&part.receipt).await, record.outcome) {
+                    Ok(None) => {}
+                    Ok(Some(what)) => {
+                        let text = report_text(name, what, record.outcome);
+                        self.ledger.report(&show_id(*id), &text).await?;
+                    }
+                    Err(failure) => {
+                        swept.failures.push(format!("{name}: {failure}"));
+                        break 'records;
+                    }
+                }
+            }
+            verified.push(*id);
+        }
+        Ok(verified)
     }
 
     async fn forget(&self, client: &Client, ids: &[Id], gone: &[u64]) -> Result<(), Error> {
@@ -217,20 +276,30 @@ pub(crate) async fn list_one(
     database: &dyn Database,
     domain: Domain,
 ) -> Result<(Place, Branches), Failure> {
-    let identity = database.identity().await?;
-    let prepared = database.prepared().await?;
-    let names = prepared.into_iter();
-    let names = names.filter_map(|Prepared { name, age }| Some((BranchName::parse(&name)?, age)));
-    let ours = names.filter(|(name, _)| name.domain == domain);
-    let place = Place { name: database.name().to_owned(), identity };
+    let (place, all) = list_all(database).await?;
+    let ours = all.into_iter().filter(|(name, _)| name.domain == domain);
     Ok((place, ours.map(|(name, age)| ((name.id, name.branch), (name, age))).collect()))
+}
+
+/// The branches in a database that belong to any domain, with their ages.
+pub(crate) async fn list_all(
+    database: &dyn Database,
+) -> Result<(Place, Vec<(BranchName, Option<Duration>)>), Failure> {
+    let Listing { identity, branches } = database.listing().await?;
+    let names = branches.into_iter();
+    let names = names.filter_map(|Prepared { name, age }| Some((BranchName::parse(&name)?, age)));
+    Ok((Place { name: database.name().to_owned(), identity }, names.collect()))
 }
 
 /// Sweeps at these intervals. The oldest process also does as soon as another one is lost; if all did,
 /// each loss would have all of them ask all databases at once.
 pub(crate) async fn keep_sweeping(shared: Weak<Shared>, every: Duration) {
+    let mut expiry = Expiry::default();
     while let Some(this) = shared.upgrade() {
         let swept = this.sweep(false).await;
+        if let Err(error) = this.expire(&*this.ledger.seat().await, &mut expiry).await {
+            tracing::warn!(%error, "expired outcomes are left for the next sweep");
+        }
         drop(this);
         let mut others = match swept {
             Ok((swept, others)) => {
@@ -238,7 +307,7 @@ pub(crate) async fn keep_sweeping(shared: Weak<Shared>, every: Duration) {
                     tracing::warn!(failure, "a branch or a database is left for the next sweep");
                 }
                 for branch in &swept.unknown {
-                    tracing::error!(branch, "nobody knows the outcome: a person has to resolve it");
+                    tracing::error!(branch, "an operator has to resolve it: see `quorate tx list`");
                 }
                 others
             }

@@ -3,6 +3,7 @@
 use crate::BranchName;
 use atomic_commit::Outcome;
 use std::future::{Future, ready};
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 /// Something that takes part in transactions, such as a database. A clone is the same one.
@@ -17,6 +18,9 @@ pub trait Resource: Clone + Send + Sync + 'static {
     /// Whether [`Resource::commit_alone`] can commit a branch that has written, in one step that cannot
     /// end in the middle.
     const COMMITS_ALONE: bool = true;
+
+    /// Whether clients work on its branches with connections of their own.
+    const IS_LENT: bool = false;
 
     /// Its name: letters, digits and `-_.`
     fn name(&self) -> &str;
@@ -69,6 +73,28 @@ pub trait Resource: Clone + Send + Sync + 'static {
     /// All branches that are prepared, by whatever software: see [`BranchName::parse`].
     fn prepared(&self) -> impl Future<Output = Result<Vec<Prepared>, Failure>> + Send;
 
+    /// The identity and the prepared branches of one server. A record is deleted when its branches are
+    /// missing here, so a server that may lag must fail instead.
+    fn listing(&self) -> impl Future<Output = Result<Listing, Failure>> + Send {
+        async { Ok(Listing { identity: self.identity().await?, branches: self.prepared().await? }) }
+    }
+
+    /// The receipt of a branch that a client has prepared, as from [`Resource::prepare`]. `None` if it
+    /// is not prepared.
+    fn find(
+        &self,
+        branch: &BranchName,
+    ) -> impl Future<Output = Result<Option<String>, Failure>> + Send {
+        let is_it =
+            |one: &Prepared| BranchName::parse(&one.name).is_some_and(|name| name.is_same(branch));
+        async move { Ok(self.prepared().await?.iter().any(is_it).then(String::new)) }
+    }
+
+    /// Closes the connection of a client that still works on this branch, to release its locks.
+    fn disconnect(&self, _branch: &BranchName) -> impl Future<Output = Result<(), Failure>> + Send {
+        ready(Ok(()))
+    }
+
     /// What has become of a branch that is not there any more, if anybody knows.
     fn outcome(
         &self,
@@ -80,6 +106,29 @@ pub trait Resource: Clone + Send + Sync + 'static {
     /// What a person should know.
     fn advice(&self) -> impl Future<Output = Result<Advice, Failure>> + Send {
         ready(Ok(Advice::default()))
+    }
+}
+
+/// What one server has prepared.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Listing {
+    /// As from [`Resource::identity`].
+    pub identity: String,
+    /// As from [`Resource::prepared`].
+    pub branches: Vec<Prepared>,
+}
+
+/// The identity of the server that the newest connection has reached.
+#[derive(Debug, Default)]
+pub(crate) struct LastSeen(Mutex<Option<String>>);
+
+impl LastSeen {
+    pub(crate) fn get(&self) -> Option<String> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    pub(crate) fn set(&self, identity: &str) {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(identity.to_owned());
     }
 }
 

@@ -1,7 +1,7 @@
 //! One branch of a transaction that this process has under way, whatever its database is.
 
 use crate::record::{Part, Place};
-use crate::{Advice, BranchName, Failure, Found, Prepared, Resource};
+use crate::{Advice, BranchName, Failure, Found, Listing, Resource};
 use atomic_commit::Outcome;
 use atomic_commit::manager::{Fact, Order};
 use std::any::Any;
@@ -25,8 +25,19 @@ pub(crate) trait Slot: Send {
     fn commits_alone(&self) -> bool;
     /// What has gone wrong last.
     fn trouble(&mut self) -> Option<Failure>;
-    /// What people have to know: somebody else has finished the branch, which should have this outcome.
-    fn report(&mut self) -> Option<(Outcome, String)>;
+    /// Whether a client works on it with its own connection.
+    fn is_lent(&self) -> bool;
+    /// What an operator has to know about it.
+    fn report(&mut self) -> Option<Report>;
+}
+
+/// A prepared branch has disappeared.
+pub(crate) struct Report {
+    /// The outcome that it should have.
+    pub(crate) outcome: Outcome,
+    pub(crate) text: String,
+    /// Whether a sweep of another process would explain it.
+    pub(crate) may_be_swept: bool,
 }
 
 /// A branch of this resource.
@@ -39,7 +50,7 @@ pub(crate) struct Held<R: Resource> {
     receipt: String,
     is_prepared: bool,
     trouble: Option<Failure>,
-    report: Option<(Outcome, String)>,
+    report: Option<Report>,
     /// An order to finish it was given, and nobody has heard what came of it.
     may_be_finished: bool,
 }
@@ -51,8 +62,8 @@ impl<R: Resource> Held<R> {
         time: Duration,
     ) -> Result<Held<R>, Failure> {
         let begin = async {
-            let identity = resource.identity().await?;
-            Ok((identity, resource.begin(&name, time).await?))
+            let work = resource.begin(&name, time).await?;
+            Ok((resource.identity().await?, work))
         };
         let (identity, work) = within(time, begin).await?;
         Ok(Held {
@@ -80,6 +91,8 @@ impl<R: Resource> Held<R> {
             Order::Prepare(_) => {
                 let work = self.work.as_mut().ok_or_else(lost)?;
                 self.receipt = resource.prepare(work, name).await?;
+                // A failover may have happened since the branch began.
+                self.identity = resource.identity().await?;
                 self.is_prepared = true;
                 Ok(Fact::Prepared(branch))
             }
@@ -103,18 +116,40 @@ impl<R: Resource> Held<R> {
 
     /// The branch is gone. Somebody may have finished it by hand, against the outcome.
     async fn check(&mut self, outcome: Outcome) -> Result<(), Failure> {
-        let truth = self.resource.outcome(&self.receipt).await?;
-        let text = match truth {
-            Some(truth) if truth != outcome => "somebody has finished it the other way",
-            None if outcome == Outcome::Commit && !self.may_be_finished => {
-                "somebody else has finished it, and the database does not say how"
+        let truth = self.resource.outcome(&self.receipt).await;
+        let is_commit = outcome == Outcome::Commit;
+        let (text, may_be_swept) = match contradiction(&truth, outcome)? {
+            Some(text) => (text, false),
+            None if truth != Ok(None) || !is_commit => return Ok(()),
+            None if self.resource.identity().await? != self.identity => {
+                ("another server has replaced the one that prepared it, and lacks it", false)
             }
-            _ => return Ok(()),
+            None if self.may_be_finished => return Ok(()),
+            None => ("somebody else has finished it, and the database does not say how", true),
         };
-        let text = format!("{}: {text}; the outcome is {outcome:?}", self.resource.name());
-        self.report = Some((outcome, text));
+        let text = report_text(self.resource.name(), text, outcome);
+        self.report = Some(Report { outcome, text, may_be_swept });
         Ok(())
     }
+}
+
+/// How the database's answer about a missing branch contradicts the outcome, if it does.
+pub(crate) fn contradiction(
+    truth: &Result<Option<Outcome>, Failure>,
+    outcome: Outcome,
+) -> Result<Option<&'static str>, Failure> {
+    match truth {
+        Ok(Some(truth)) if *truth != outcome => Ok(Some("somebody has finished it the other way")),
+        Err(Failure::Refused(_)) if outcome == Outcome::Commit => {
+            Ok(Some("the database has no trace of it, as after a restore or a lossy failover"))
+        }
+        Ok(_) | Err(Failure::Refused(_)) => Ok(None),
+        Err(failure @ Failure::Unclear(_)) => Err(failure.clone()),
+    }
+}
+
+pub(crate) fn report_text(database: &str, what: &str, outcome: Outcome) -> String {
+    format!("{database}: {what}; the outcome is {outcome:?}")
 }
 
 impl<R: Resource> Slot for Held<R> {
@@ -167,7 +202,11 @@ impl<R: Resource> Slot for Held<R> {
         self.trouble.take()
     }
 
-    fn report(&mut self) -> Option<(Outcome, String)> {
+    fn is_lent(&self) -> bool {
+        R::IS_LENT
+    }
+
+    fn report(&mut self) -> Option<Report> {
         self.report.take()
     }
 }
@@ -175,8 +214,8 @@ impl<R: Resource> Slot for Held<R> {
 /// A resource without its type, for what others have left there.
 pub(crate) trait Database: Send + Sync {
     fn name(&self) -> &str;
-    fn identity(&self) -> Boxed<'_, Result<String, Failure>>;
-    fn prepared(&self) -> Boxed<'_, Result<Vec<Prepared>, Failure>>;
+    fn listing(&self) -> Boxed<'_, Result<Listing, Failure>>;
+    fn outcome<'a>(&'a self, receipt: &'a str) -> Boxed<'a, Result<Option<Outcome>, Failure>>;
     fn finish<'a>(
         &'a self,
         branch: &'a BranchName,
@@ -190,12 +229,12 @@ impl<R: Resource> Database for R {
         Resource::name(self)
     }
 
-    fn identity(&self) -> Boxed<'_, Result<String, Failure>> {
-        Box::pin(within(ANSWER_MAX, Resource::identity(self)))
+    fn listing(&self) -> Boxed<'_, Result<Listing, Failure>> {
+        Box::pin(within(ANSWER_MAX, Resource::listing(self)))
     }
 
-    fn prepared(&self) -> Boxed<'_, Result<Vec<Prepared>, Failure>> {
-        Box::pin(within(ANSWER_MAX, Resource::prepared(self)))
+    fn outcome<'a>(&'a self, receipt: &'a str) -> Boxed<'a, Result<Option<Outcome>, Failure>> {
+        Box::pin(within(ANSWER_MAX, Resource::outcome(self, receipt)))
     }
 
     fn finish<'a>(

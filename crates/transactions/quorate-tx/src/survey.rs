@@ -1,11 +1,15 @@
 //! What is in doubt, for people.
 
 use crate::coordinator::Coordinator;
-use crate::recover::list_one;
-use crate::{Error, Failure, show_id};
+use crate::ledger::Records;
+use crate::marks::Mark;
+use crate::record::Place;
+use crate::recover::{list_all, list_one};
+use crate::seat::Seat;
+use crate::slot::Database;
+use crate::{Error, Status, show_id};
 use atomic_commit::Outcome;
-use atomic_commit::sweep::Id;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// What the databases and the ensemble know at a moment.
@@ -21,14 +25,15 @@ pub struct Survey {
     pub waiting: Vec<Waiting>,
     /// Settings of databases that can lose data.
     pub warnings: Vec<String>,
-    /// Databases that did not answer, and why.
+    /// What could not be checked, and why: databases that did not answer, and commits in databases
+    /// that were not seen.
     pub failures: Vec<String>,
 }
 
 /// A prepared branch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InDoubt {
-    /// Its transaction.
+    /// Its transaction; `DOMAIN/ID` if it belongs to another root, or is from before a reset.
     pub transaction: String,
     /// The name of its database.
     pub database: String,
@@ -47,7 +52,7 @@ pub enum Owner {
     Lives(String),
     /// It is gone: the next sweep finishes the transaction.
     Gone,
-    /// The ensemble has never seen it: a person has to resolve the transaction.
+    /// No process will finish the branch: an operator has to resolve the transaction.
     Unknown,
 }
 
@@ -70,89 +75,86 @@ impl Coordinator {
     pub async fn survey(&self) -> Result<Survey, Error> {
         let ledger = &self.shared.ledger;
         let seat = ledger.seat().await;
-        let view = ledger.view(&seat.client, |_| true).await?;
-        let processes = ledger.processes(&seat.client).await?;
+        let (view, records) = ledger.view(&seat.client, |_| true).await?;
         let mut survey = Survey { reports: ledger.reports().await?, ..Survey::default() };
-        let records = view.records.iter();
-        survey.records = records.map(|(id, record)| (show_id(*id), record.outcome)).collect();
-        let owner = |id: Id| match processes.get(&id.epoch) {
-            Some(label) => Owner::Lives(label.clone()),
-            None if id.epoch < view.next_epoch => Owner::Gone,
-            None => Owner::Unknown,
-        };
+        survey.records =
+            records.iter().map(|(id, record)| (show_id(*id), record.outcome)).collect();
+        let mut seen = BTreeSet::new();
         for database in self.shared.databases() {
-            let name = database.name();
-            let mut fail = |failure: Failure| survey.failures.push(format!("{name}: {failure}"));
-            match list_one(&*database, seat.domain).await {
-                Err(failure) => {
-                    fail(failure);
-                    continue;
-                }
-                Ok((_, branches)) => {
-                    survey.branches.extend(branches.into_iter().map(|((id, _), (_, age))| {
-                        InDoubt {
-                            transaction: show_id(id),
-                            database: name.to_owned(),
-                            age,
-                            outcome: view.records.get(&id).map(|record| record.outcome),
-                            owner: owner(id),
-                        }
-                    }))
-                }
-            }
-            match database.advice().await {
-                Ok(advice) => {
-                    let warnings = advice.warnings.into_iter();
-                    survey.warnings.extend(warnings.map(|text| format!("{name}: {text}")));
-                    let waiting = advice.waiting.into_iter().map(|(holder, statement)| Waiting {
-                        database: name.to_owned(),
-                        holder,
-                        statement,
-                    });
-                    survey.waiting.extend(waiting);
-                }
-                Err(failure) => fail(failure),
+            seen.extend(self.survey_one(&seat, &*database, &records, &mut survey).await?);
+        }
+        for (id, record) in records.iter().filter(|(id, _)| !view.living.contains(&id.epoch)) {
+            let mut places = record.branches.iter().map(|part| &part.place);
+            if let Some(Place { name, identity }) = places.find(|place| !seen.contains(*place)) {
+                let (id, why) = (show_id(*id), "was not seen, and may still have its branch");
+                survey
+                    .failures
+                    .push(format!("{id}: committed, but {name} on server {identity} {why}"));
             }
         }
         Ok(survey)
     }
 
-    /// Ends a transaction by hand, unless it is decided already, and finishes its branches. Returns the
-    /// outcome that it has.
-    ///
-    /// # Errors
-    /// If the ensemble or a database cannot be used; if somebody wants to commit what its process may
-    /// not have prepared yet.
-    pub async fn resolve(&self, id: Id, wish: Outcome) -> Result<Outcome, Error> {
-        let ledger = &self.shared.ledger;
-        let seat = ledger.seat().await;
-        let lives = ledger.processes(&seat.client).await?.contains_key(&id.epoch);
-        let known = ledger.read(&seat.client, id).await?.map(|record| record.outcome);
-        if known.is_none() && lives && wish == Outcome::Commit {
-            return Err(Error::UnderWay { id: show_id(id) });
-        }
-        let outcome = ledger.resolve(id, wish).await?;
-        if lives {
-            return Ok(outcome); // its process finds it, and does the rest
-        }
-        for database in self.shared.databases() {
-            let fail = |failure| Error::Database { database: database.name().to_owned(), failure };
-            let (_, branches) = list_one(&*database, seat.domain).await.map_err(fail)?;
-            for (_, (name, _)) in branches.into_iter().filter(|((other, _), _)| *other == id) {
-                database.finish(&name, outcome).await.map_err(fail)?;
+    /// Adds what one database has. Returns which server has answered.
+    async fn survey_one(
+        &self,
+        seat: &Seat,
+        database: &dyn Database,
+        records: &Records,
+        survey: &mut Survey,
+    ) -> Result<Option<Place>, Error> {
+        let (ledger, name) = (&self.shared.ledger, database.name());
+        let (place, branches) = match list_all(database).await {
+            Ok(listed) => listed,
+            Err(failure) => {
+                survey.failures.push(format!("{name}: {failure}"));
+                return Ok(None);
             }
+        };
+        // These are read after the list, so that they have each process that it shows.
+        let (processes, next_epoch) =
+            (ledger.processes(&seat.client).await?, ledger.next_epoch(&seat.client).await?);
+        for (branch, age) in branches {
+            let id = branch.id;
+            let (mut transaction, mut outcome) = (show_id(id), records.get(&id).map(|r| r.outcome));
+            let mut owner = match processes.get(&id.epoch) {
+                Some(label) => Owner::Lives(label.clone()),
+                None if id.epoch < next_epoch => Owner::Gone,
+                None => Owner::Unknown,
+            };
+            if branch.domain != seat.domain {
+                (outcome, owner) = (None, Owner::Unknown);
+                transaction = format!("{}/{transaction}", branch.domain);
+            } else if outcome.is_none() {
+                let mark = ledger.mark(&seat.client, id).await?;
+                outcome =
+                    mark.map(
+                        |mark| if mark == Mark::Aborted { Outcome::Abort } else { Outcome::Commit },
+                    );
+                if mark == Some(Mark::CommittedLent) && self.status(id).await? == Status::Committed
+                {
+                    // Usually it has finished since the list was made.
+                    let again = list_one(database, seat.domain).await;
+                    if again.is_ok_and(|(_, left)| !left.contains_key(&(id, branch.branch))) {
+                        continue;
+                    }
+                    owner = Owner::Unknown;
+                }
+            }
+            let database = name.to_owned();
+            survey.branches.push(InDoubt { transaction, database, age, outcome, owner });
         }
-        if known.is_none() {
-            ledger.delete(&seat.client, &[id]).await?;
+        match database.advice().await {
+            Ok(advice) => {
+                survey
+                    .warnings
+                    .extend(advice.warnings.iter().map(|text| format!("{name}: {text}")));
+                let waiting =
+                    |(holder, statement)| Waiting { database: name.to_owned(), holder, statement };
+                survey.waiting.extend(advice.waiting.into_iter().map(waiting));
+            }
+            Err(failure) => survey.failures.push(format!("{name}: {failure}")),
         }
-        Ok(outcome)
-    }
-
-    /// Deletes what a person has read.
-    ///
-    /// # Errors
-    /// If there is no report of this transaction.
-    pub async fn forget_report(&self, transaction: &str) -> Result<(), Error> {
-        self.shared.ledger.forget_report(transaction).await
+        Ok(Some(place))
     }
 }

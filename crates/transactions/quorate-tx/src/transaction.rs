@@ -2,7 +2,7 @@
 
 use crate::coordinator::UnderWay;
 use crate::drive::Drive;
-use crate::ledger::Seat;
+use crate::seat::Seat;
 use crate::slot::{Held, Slot};
 use crate::tasks::Continued;
 use crate::{BranchName, Error, Failure, Resource, show_id};
@@ -24,8 +24,9 @@ pub struct Transaction {
 struct Parts {
     under_way: UnderWay,
     seat: Arc<Seat>,
-    /// The branches with the names of their databases.
-    slots: Vec<(String, Box<dyn Slot>)>,
+    /// The branches, by the name of their database and their label.
+    slots: Vec<((String, String), Box<dyn Slot>)>,
+    is_shared: bool,
 }
 
 /// How far a commit is.
@@ -40,7 +41,7 @@ pub enum Committed {
 
 impl Transaction {
     pub(crate) fn new(under_way: UnderWay, seat: Arc<Seat>, time: Duration) -> Transaction {
-        let parts = Some(Parts { under_way, seat, slots: Vec::new() });
+        let parts = Some(Parts { under_way, seat, slots: Vec::new(), is_shared: false });
         Transaction { parts, until: Instant::now() + time }
     }
 
@@ -60,11 +61,26 @@ impl Transaction {
     /// # Errors
     /// If the database refuses it, or cannot be reached.
     pub async fn on<R: Resource>(&mut self, resource: &R) -> Result<&mut R::Work, Error> {
+        self.branch(resource, "").await
+    }
+
+    /// Like [`Transaction::on`], but each label has a branch and a connection of its own. Branches in
+    /// one database do not share locks: two that change the same row wait for each other.
+    ///
+    /// # Errors
+    /// If the database refuses it, or cannot be reached.
+    pub async fn branch<R: Resource>(
+        &mut self,
+        resource: &R,
+        label: &str,
+    ) -> Result<&mut R::Work, Error> {
         let time = self.until.saturating_duration_since(Instant::now());
         let parts = self.parts();
         let database = || resource.name().to_owned();
         let fail = |failure| Error::Database { database: database(), failure };
-        let known = parts.slots.iter().position(|(name, _)| name == resource.name());
+        let known =
+            parts.slots.iter().position(|(key, _)| key.0 == resource.name() && key.1 == label);
+        parts.is_shared |= R::IS_LENT && known.is_some();
         let at = match known {
             Some(at) => at,
             None => {
@@ -73,7 +89,7 @@ impl Transaction {
                 let (domain, id, branch) = (parts.seat.domain, under_way.id, parts.slots.len());
                 let name = BranchName { domain, id, branch, holder: 0 };
                 let held = Held::begin(resource.clone(), name, time).await.map_err(fail)?;
-                parts.slots.push((database(), Box::new(held)));
+                parts.slots.push(((database(), label.to_owned()), Box::new(held)));
                 branch
             }
         };
@@ -116,10 +132,10 @@ impl Transaction {
         &mut self,
         answer: Option<oneshot::Sender<Result<Committed, Error>>>,
     ) -> Option<Drive> {
-        let Parts { under_way, seat, slots } = self.parts.take()?;
+        let Parts { under_way, seat, slots, is_shared } = self.parts.take()?;
         let slots = slots.into_iter().map(|(_, slot)| Some(slot)).collect();
         let time = self.until.saturating_duration_since(Instant::now());
-        Some(Drive { under_way, seat, slots, time, answer })
+        Some(Drive { under_way, seat, slots, is_shared, time, answer })
     }
 }
 

@@ -18,8 +18,14 @@ pub(crate) const TIME: Duration = Duration::from_secs(20);
 
 impl House {
     pub(crate) fn open() -> House {
-        let postgres = Server::start(Kind::Postgres, &[]).unwrap();
-        let mariadb = Server::start(Kind::MariaDb, &[]).unwrap();
+        House::with_shop(Kind::MariaDb, &[])
+    }
+
+    pub(crate) fn with_shop(kind: Kind, settings: &[&str]) -> House {
+        let mut postgres = Server::new(Kind::Postgres, &[]).unwrap();
+        postgres.listen_at(free_port());
+        postgres.start_again().unwrap();
+        let mariadb = Server::start(kind, settings).unwrap();
         let table = "CREATE TABLE accounts (id INT PRIMARY KEY, balance INT NOT NULL)";
         let rows = "INSERT INTO accounts VALUES (1, 100), (2, 100)";
         postgres.run(table).unwrap();
@@ -85,4 +91,8 @@ pub(crate) async fn children(house: &House, path: &str) -> Vec<String> {
     let children = client.children(path).await.unwrap_or_default();
     client.close().await;
     children
+}
+
+pub(crate) fn free_port() -> u16 {
+    std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port()
 }

@@ -210,7 +210,8 @@ async fn s62_what_a_person_finishes_in_postgresql_is_reported_unless_it_is_the_o
         let name = house.postgres.run("SELECT gid FROM pg_prepared_xacts").unwrap();
         house.postgres.run(&format!("{verb} PREPARED '{name}'")).unwrap();
     };
-    let mut expected = BTreeMap::new();
+    let text = "shop: somebody else has finished it, and the database does not say how";
+    let mut expected = BTreeMap::from([(id, format!("{text}; the outcome is Commit"))]);
     for (verb, outcome, is_reported) in [
         ("COMMIT", Outcome::Commit, false),
         ("ROLLBACK", Outcome::Abort, false),
@@ -224,6 +225,6 @@ async fn s62_what_a_person_finishes_in_postgresql_is_reported_unless_it_is_the_o
         }
     }
     let reports = async || coordinator.survey().await.unwrap().reports;
-    soon("both are reported", async || reports().await.len() >= expected.len()).await;
+    soon("all are reported", async || reports().await.len() >= expected.len()).await;
     assert_eq!(reports().await, expected);
 }

@@ -2,8 +2,14 @@
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on ends")]
 
+mod barrier;
+mod clients;
+mod connections;
+mod evidence;
 mod house;
 mod losses;
+mod manual;
+mod outcomes;
 mod secure;
 mod strangers;
 mod transfers;

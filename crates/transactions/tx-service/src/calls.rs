@@ -1,201 +1,206 @@
 //! Services that take part by try, confirm and cancel.
 //!
-//! The ensemble has the list of a transaction's services before the first one is tried. So any process
-//! can tell them the outcome, and one that never ends is found.
+//! `ROOT/calls/ID-BRANCH` has the list of a transaction's steps before the first one is tried. So any
+//! server can send them the outcome, and one that never ends is found.
 
-use probes::{Call, Trust};
-use quorate_client::{Client, Error, Mode, if_there};
-use quorate_tx::{BranchName, Domain, Failure, Found, Outcome, Prepared, Resource};
-use serde::{Deserialize, Serialize};
-use std::collections::VecDeque;
+use crate::delivery::Deliveries;
+use crate::step::{Objection, Policy, Request, Step, is_credential};
+use probes::{Call, Caller, Trust};
+use quorate_client::{Client, Error, Mode, Transaction, if_there};
+use quorate_tx::{BranchName, Failure, Found, Id, Outcome, Prepared, Resource, Session, show_id};
 use std::fmt;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 /// All services, as one resource: a transaction has one branch for them, however many they are.
 #[derive(Clone)]
 pub struct Calls {
-    shared: Arc<Shared>,
+    pub(crate) shared: Arc<Shared>,
 }
 
-struct Shared {
-    client: Client,
-    folder: String,
-    domain: Domain,
-    trust: Trust,
+pub(crate) struct Shared {
+    session: Session,
+    pub(crate) policy: Policy,
+    caller: Caller,
+    pub(crate) deliveries: Deliveries,
 }
 
-/// A service that takes part.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Step {
-    /// Unlike that of all other steps of the transaction.
-    pub name: String,
-    /// What it does at once.
-    #[serde(rename = "try")]
-    pub attempt: Request,
-    /// What it does when the transaction has committed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub confirm: Option<Request>,
-    /// What it does when the transaction was rolled back.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub cancel: Option<Request>,
-}
-
-/// A `POST` with a body of JSON.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Request {
-    /// Where to.
-    pub url: String,
-    /// What to send.
-    #[serde(default)]
-    pub body: serde_json::Value,
-}
-
-/// The services of one transaction.
-#[derive(Clone, Debug)]
+/// The steps of one transaction.
+#[derive(Debug)]
 pub struct Steps {
-    node: String,
+    branch: BranchName,
     list: Vec<(Step, Tried)>,
+    /// How many of them the ensemble is known to have.
+    stored: usize,
+    /// Whether the node may exist.
+    is_created: bool,
 }
 
-/// What came of a try.
+/// What came of a call.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Tried {
-    /// Nobody knows.
+pub(crate) enum Tried {
+    /// There was no answer.
     Unclear(String),
     /// The service has answered with this status and text.
     Answered(u16, String),
 }
 
+/// Why a step was not tried.
+#[derive(Debug)]
+pub(crate) enum NotTried {
+    Objected(Objection),
+    /// The session of the transaction is over, so it cannot commit.
+    Fenced,
+    Ensemble(quorate_tx::Error),
+}
+
 impl Calls {
-    /// The services of the transactions of this domain. Their lists are below `root` in the ensemble.
-    ///
-    /// # Errors
-    /// If the ensemble cannot be used.
-    pub async fn new(client: Client, root: &str, domain: Domain) -> Result<Calls, Error> {
-        let folder = format!("{root}/calls");
-        client.create_all(&folder).await?;
-        let trust = Trust::system();
-        Ok(Calls { shared: Arc::new(Shared { client, folder, domain, trust }) })
+    /// The name of this resource in records and lists.
+    pub const NAME: &str = "services";
+
+    /// The services of the transactions that a coordinator's session leads to.
+    #[must_use]
+    pub fn new(session: Session, policy: Policy) -> Calls {
+        let (caller, deliveries) = (Caller::new(Trust::system()), Deliveries::default());
+        Calls { shared: Arc::new(Shared { session, policy, caller, deliveries }) }
     }
 
-    /// Tries a service, and returns what it says. The same step again is not tried again, unless nobody
-    /// knows what came of it.
-    ///
-    /// # Errors
-    /// If the ensemble does not take it, or another step has its name.
-    pub async fn attempt(&self, steps: &mut Steps, step: Step) -> Result<Tried, Failure> {
-        let known = steps.list.iter().position(|(other, _)| other.name == step.name);
-        let at = match known {
-            Some(at) if steps.list[at].0 != step => {
-                let text = format!("another step has the name {:?}", step.name);
-                return Err(Failure::Refused(text));
-            }
-            Some(at) => at,
+    /// Tries a step, but not beyond `until`. The same step is tried again only if it got no answer.
+    pub(crate) async fn attempt(
+        &self,
+        steps: &mut Steps,
+        step: Step,
+        until: Instant,
+    ) -> Result<Tried, NotTried> {
+        let invalid = |text| NotTried::Objected(Objection::Invalid(text));
+        let at = match steps.list.iter().position(|(other, _)| other.name == step.name) {
+            Some(at) if steps.list[at].0 == step => at,
+            Some(_) => return Err(invalid(format!("another step has the name {:?}", step.name))),
             None => {
-                let untried = Tried::Unclear("it was not tried yet".to_owned());
-                steps.list.push((step.clone(), untried));
-                if let Err(failure) = self.keep(steps).await {
-                    steps.list.pop();
-                    return Err(failure);
-                }
+                steps.list.push((step.clone(), Tried::Unclear("it was not tried".to_owned())));
                 steps.list.len() - 1
             }
         };
-        if let Tried::Unclear(_) = steps.list[at].1 {
-            steps.list[at].1 = match self.call(&steps.node, &step.name, "try", &step.attempt).await
-            {
-                Ok((status, text)) => Tried::Answered(status, text),
-                Err(text) => Tried::Unclear(text),
+        if at >= steps.stored {
+            let list: Vec<Step> = steps.list.iter().map(|(step, _)| step.stored()).collect();
+            let text = serde_json::to_vec(&list).expect("a step is plain data");
+            if text.len() > LIST_MAX {
+                steps.list.pop();
+                return Err(invalid(format!(
+                    "the steps of a transaction have {LIST_MAX} bytes at most"
+                )));
+            }
+            // After an error the ensemble may have the step. It stays in the list as not tried, so
+            // that the transaction cannot commit and confirm it.
+            self.store(steps, text).await?;
+        }
+        let tried = &mut steps.list[at].1;
+        if let Tried::Unclear(_) = tried {
+            for left in (0..=step.try_retries).rev() {
+                let time = step.timeout().min(until.saturating_duration_since(Instant::now()));
+                let called = self.call(steps.branch.id, &step, ("try", &step.attempt), time).await;
+                *tried = called.map_err(NotTried::Objected)?;
+                let next = Instant::now() + step.retry_interval().unwrap_or(TRY_AGAIN_AFTER);
+                if left == 0 || next >= until || matches!(tried, Tried::Answered(..500, _)) {
+                    break;
+                }
+                tokio::time::sleep_until(next).await;
+            }
+        }
+        Ok(tried.clone())
+    }
+
+    async fn store(&self, steps: &mut Steps, text: Vec<u8>) -> Result<(), NotTried> {
+        let (client, domain) =
+            self.shared.session.client(ENSEMBLE_MAX).await.map_err(NotTried::Ensemble)?;
+        let (node, guard) = (self.node(&steps.branch), self.shared.session.guard(steps.branch.id));
+        let failed = |error: Error| NotTried::Ensemble(error.into());
+        if domain != steps.branch.domain {
+            return Err(NotTried::Fenced);
+        }
+        loop {
+            // A sweep cancels the steps that it finds, so none may be added once it can begin.
+            let request = Transaction::new().check(&guard, None);
+            let request = match std::mem::replace(&mut steps.is_created, true) {
+                true => request.set(&node, text.clone(), None),
+                false => request.create(&node, text.clone(), Mode::Persistent),
             };
+            match client.multi(request).await {
+                Ok(_) => break,
+                Err(Error::Transaction { index: 0, .. }) => return Err(NotTried::Fenced),
+                Err(Error::Transaction { error, .. }) if *error == Error::NoNode => {
+                    steps.is_created = false;
+                    client.create_all(&self.parent()).await.map_err(failed)?;
+                }
+                Err(Error::Transaction { error, .. }) if *error == Error::NodeExists => {}
+                Err(error) => return Err(failed(error)),
+            }
         }
-        Ok(steps.list[at].1.clone())
+        steps.stored = steps.list.len();
+        Ok(())
     }
 
-    async fn keep(&self, steps: &Steps) -> Result<(), Failure> {
-        let list: Vec<&Step> = steps.list.iter().map(|(step, _)| step).collect();
-        let text =
-            serde_json::to_vec(&list).map_err(|error| Failure::Refused(error.to_string()))?;
-        if text.len() > LIST_MAX {
-            let text = format!("the services of a transaction have {LIST_MAX} bytes at most");
-            return Err(Failure::Refused(text));
-        }
-        let (client, node) = (&self.shared.client, &steps.node);
-        let kept = match client.create(node, text.clone()).mode(Mode::Persistent).await {
-            Err(Error::NodeExists) => client.set(node, text, None).await.map(|_| ()),
-            made => made.map(|_| ()),
-        };
-        kept.map_err(|error| Failure::Unclear(format!("the ensemble: {error}")))
-    }
-
-    async fn call(
+    /// Sends one request of a step, if this server may.
+    pub(crate) async fn call(
         &self,
-        node: &str,
-        name: &str,
-        what: &str,
-        request: &Request,
-    ) -> Result<(u16, String), String> {
-        let transaction = node.rsplit('/').next().unwrap_or_default();
-        let transaction = transaction.rsplit_once('-').map_or(transaction, |(id, _)| id);
-        let headers = [
-            ("Content-Type", "application/json"),
-            ("Quorate-Transaction", transaction),
-            ("Quorate-Step", name),
-            ("Quorate-Action", what),
+        id: Id,
+        step: &Step,
+        (action, request): (&str, &Request),
+        time: Duration,
+    ) -> Result<Tried, Objection> {
+        let mut headers = step.headers_of(request, &self.shared.policy)?;
+        let own = [
+            ("Transaction", show_id(id)),
+            ("Step", step.name.clone()),
+            ("Action", action.to_owned()),
         ];
-        let headers = headers.map(|(name, value)| (name.to_owned(), value.to_owned()));
-        let body = request.body.to_string();
-        let call =
-            Call { url: &request.url, method: "POST", headers: &headers, body: &body, time: TIME };
-        probes::call(&call, &self.shared.trust).await
-    }
-
-    fn node(&self, branch: &BranchName) -> String {
-        let id = quorate_tx::show_id(branch.id);
-        format!("{}/{id}-{}", self.shared.folder, branch.branch)
-    }
-
-    /// Tells all services the outcome: in their order, or if it was rolled back, in the opposite one.
-    async fn tell(&self, node: &str, outcome: Outcome) -> Result<Found, Failure> {
-        let unclear = |text: String| Failure::Unclear(text);
-        let lost = |error| unclear(format!("the ensemble: {error}"));
-        let list = if_there(self.shared.client.get(node).await).map_err(lost)?;
-        let Some((list, _)) = list else { return Ok(Found::Nothing) };
-        let mut left: VecDeque<Step> = serde_json::from_slice(&list)
-            .map_err(|error| unclear(format!("{node}: it is no list of services: {error}")))?;
-        let commits = outcome == Outcome::Commit;
-        let mut saved = Instant::now();
-        while let Some(step) = if commits { left.pop_front() } else { left.pop_back() } {
-            let told = self.tell_one(node, &step, outcome).await;
-            if told.is_err() {
-                if commits { left.push_front(step) } else { left.push_back(step) }
+        headers.extend(own.map(|(name, value)| (format!("Quorate-{name}"), value)));
+        let call = Call {
+            url: &request.url,
+            method: "POST",
+            headers: &headers,
+            body: request.body(),
+            time,
+        };
+        let (status, mut text) = match self.shared.caller.call(&call).await {
+            Ok(answer) => answer,
+            Err(text) => return Ok(Tried::Unclear(text)),
+        };
+        // Services repeat requests in their errors, which go to clients, logs and the ensemble.
+        let named = step.headers.iter().chain(&request.headers).filter(|(name, value)| {
+            is_credential(name) || matches!(value, crate::step::Header::Secret { .. })
+        });
+        for (name, _) in named {
+            let values = headers.iter().filter(|(other, _)| other.eq_ignore_ascii_case(name));
+            for secret in values.filter_map(|(_, value)| value.split_whitespace().next_back()) {
+                text = text.replace(secret, "[hidden]");
             }
-            // What a service has done need not be repeated because of the next one.
-            if told.is_err() || saved.elapsed() > SAVE_EVERY {
-                let text = serde_json::to_vec(&left).unwrap_or_default();
-                let _ = self.shared.client.set(node, text, None).await;
-                saved = Instant::now();
-            }
-            told?;
         }
-        if_there(self.shared.client.delete(node, None).await).map_err(lost)?;
-        Ok(Found::Branch)
+        Ok(Tried::Answered(status, text))
     }
 
-    async fn tell_one(&self, node: &str, step: &Step, outcome: Outcome) -> Result<(), Failure> {
-        let (what, wanted) = match outcome {
-            Outcome::Commit => ("confirm", &step.confirm),
-            Outcome::Abort => ("cancel", &step.cancel),
-        };
-        let Some(request) = wanted else { return Ok(()) };
-        let why = match self.call(node, &step.name, what, request).await {
-            Ok((200..=299, _)) => return Ok(()),
-            Ok((status, text)) => format!("{status} {text}"),
-            Err(text) => text,
-        };
-        Err(Failure::Unclear(format!("{} does not {what}: {why}", step.name)))
+    pub(crate) async fn client(&self) -> Result<Client, quorate_tx::Error> {
+        Ok(self.shared.session.client(ENSEMBLE_MAX).await?.0)
+    }
+
+    pub(crate) fn node(&self, branch: &BranchName) -> String {
+        format!("{}/{}-{}", self.parent(), show_id(branch.id), branch.branch)
+    }
+
+    fn parent(&self) -> String {
+        format!("{}/calls", self.shared.session.root())
+    }
+
+    /// The branches that have steps in the ensemble.
+    pub(crate) async fn branches(&self) -> Result<Vec<BranchName>, quorate_tx::Error> {
+        let (client, domain) = self.shared.session.client(ENSEMBLE_MAX).await?;
+        let names = if_there(client.children(&self.parent()).await)?.unwrap_or_default();
+        let branches = names.into_iter().filter_map(|name| {
+            let (id, branch) = name.rsplit_once('-')?;
+            BranchName::parse(&format!("quorate/{domain}/{id}/{branch}"))
+        });
+        Ok(branches.collect())
     }
 }
 
@@ -206,15 +211,15 @@ impl Resource for Calls {
     const COMMITS_ALONE: bool = false;
 
     fn name(&self) -> &str {
-        "services"
+        Calls::NAME
     }
 
     async fn identity(&self) -> Result<String, Failure> {
-        Ok(self.shared.domain.to_string())
+        Ok(self.shared.session.client(ENSEMBLE_MAX).await.map_err(unclear)?.1.to_string())
     }
 
     async fn begin(&self, branch: &BranchName, _time: Duration) -> Result<Steps, Failure> {
-        Ok(Steps { node: self.node(branch), list: Vec::new() })
+        Ok(Steps { branch: branch.clone(), list: Vec::new(), stored: 0, is_created: false })
     }
 
     async fn has_written(&self, steps: &mut Steps, _: &BranchName) -> Result<bool, Failure> {
@@ -222,15 +227,10 @@ impl Resource for Calls {
     }
 
     async fn prepare(&self, steps: &mut Steps, _: &BranchName) -> Result<String, Failure> {
-        for (step, tried) in &steps.list {
-            let why = match tried {
-                Tried::Answered(200..=299, _) => continue,
-                Tried::Answered(status, text) => format!("{status} {text}"),
-                Tried::Unclear(text) => text.clone(),
-            };
-            return Err(Failure::Refused(format!("{}: {why}", step.name)));
-        }
-        Ok(String::new())
+        let failed = steps.list.iter().find_map(|(step, tried)| Some((&step.name, tried.error()?)));
+        failed.map_or(Ok(String::new()), |(name, why)| {
+            Err(Failure::Refused(format!("{name}: {why}")))
+        })
     }
 
     async fn commit_alone(&self, _: &mut Steps, _: &BranchName) -> Result<(), Failure> {
@@ -243,30 +243,38 @@ impl Resource for Calls {
         branch: &BranchName,
         outcome: Outcome,
     ) -> Result<Found, Failure> {
-        self.tell(&self.node(branch), outcome).await
+        self.deliver(branch, outcome).await
     }
 
     async fn prepared(&self) -> Result<Vec<Prepared>, Failure> {
-        let names = self.shared.client.children(&self.shared.folder).await;
-        let names = names.map_err(|error| Failure::Unclear(format!("the ensemble: {error}")))?;
-        let names = names.into_iter().filter_map(|name| {
-            let (id, branch) = name.rsplit_once('-')?;
-            let name = format!("quorate/{}/{id}/{branch}", self.shared.domain);
-            Some(Prepared { name, age: None })
-        });
-        Ok(names.collect())
+        let branches = self.branches().await.map_err(unclear)?.into_iter();
+        Ok(branches.map(|branch| Prepared { name: branch.to_string(), age: None }).collect())
     }
+}
+
+impl Tried {
+    /// Why it is no success.
+    pub(crate) fn error(&self) -> Option<String> {
+        match self {
+            Tried::Answered(200..=299, _) => None,
+            Tried::Answered(status, text) => Some(format!("{status} {text}")),
+            Tried::Unclear(text) => Some(text.clone()),
+        }
+    }
+}
+
+pub(crate) fn unclear(error: impl Into<quorate_tx::Error>) -> Failure {
+    Failure::Unclear(error.into().to_string())
 }
 
 impl fmt::Debug for Calls {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Calls").field("folder", &self.shared.folder).finish_non_exhaustive()
+        f.debug_struct("Calls").field("parent", &self.parent()).finish_non_exhaustive()
     }
 }
 
-/// How long a service may take for one call. A step of a transaction takes ten seconds at most.
-const TIME: Duration = Duration::from_secs(8);
-/// A step of a transaction is given up after ten seconds, and begins again with what is left.
-const SAVE_EVERY: Duration = Duration::from_secs(1);
+/// How long a request waits for the ensemble.
+pub(crate) const ENSEMBLE_MAX: Duration = Duration::from_secs(10);
+const TRY_AGAIN_AFTER: Duration = Duration::from_millis(200);
 /// A node of an ensemble has 1 MiB at most.
 const LIST_MAX: usize = 256 * 1024;

@@ -1,6 +1,6 @@
 //! What Prometheus is told.
 
-use crate::Service;
+use crate::{Doubts, Service};
 use quorate_tx::Figures;
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -8,9 +8,9 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 /// Counts of this process, and what the databases have prepared now. These are asked for each answer; one
-/// that is silent is left out.
+/// that fails is left out, and all are if the survey takes too long.
 pub(crate) async fn text(service: &Service) -> String {
-    let coordinator = service.coordinator();
+    let coordinator = &service.coordinator;
     let Figures { begun, committed, aborted, unknown, swept } = coordinator.figures();
     let mut text = String::new();
     for (name, value, about) in [
@@ -27,13 +27,22 @@ pub(crate) async fn text(service: &Service) -> String {
     let oldest = coordinator.oldest().unwrap_or_default().as_secs_f64().to_string();
     let about = "Age of the oldest transaction that this process has under way.";
     family(&mut text, "oldest_seconds", "gauge", about, [(String::new(), oldest)]);
-    let Ok(survey) = coordinator.survey().await else { return text };
+    let doubts =
+        tokio::time::timeout(SURVEY_MAX, Doubts::gather(coordinator, &service.calls)).await;
+    let Ok(Ok(Doubts { survey, steps })) = doubts else { return text };
+    for (name, count, about) in [
+        ("stuck_steps", steps.len(), "Steps whose confirm or cancel has failed."),
+        ("reports", survey.reports.len(), "Transactions that need an operator."),
+        ("unchecked", survey.failures.len(), "Databases and commits that could not be checked."),
+    ] {
+        family(&mut text, name, "gauge", about, [(String::new(), count.to_string())]);
+    }
     let silent = |name: &String| {
         let start = format!("{name}: ");
         survey.failures.iter().any(|failure| failure.starts_with(&start))
     };
     let mut prepared: BTreeMap<&str, (usize, Duration)> = BTreeMap::new();
-    for name in service.names().filter(|name| !silent(name)) {
+    for name in service.databases.keys().filter(|name| !silent(name)) {
         prepared.insert(name, (0, Duration::ZERO));
     }
     for branch in &survey.branches {
@@ -65,3 +74,6 @@ fn family(
         let _ = writeln!(text, "quorate_tx_{name}{label} {value}");
     }
 }
+
+/// Below the 10 s after which Prometheus gives up by default.
+const SURVEY_MAX: Duration = Duration::from_secs(8);

@@ -1,16 +1,19 @@
-//! What clients say and hear. `openapi.json` describes it for programs, and is served, too.
+//! The routes of the API. `openapi.json` describes them for programs, and is served, too.
 
 use crate::calls::Tried;
-use crate::service::{Refusal, Service, State as How};
-use crate::{Step, figures};
+use crate::entry::ANSWER_MAX;
+use crate::service::{Refusal, Service};
+use crate::step::Step;
+use crate::{Doubts, Remedy, figures};
+use axum::extract::rejection::QueryRejection;
 use axum::extract::{Path, Query, State};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use axum::{Json, Router};
-use quorate_tx::Sql;
+use quorate_tx::{Error, Id, Statements, parse_id};
+use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
 use serde_json::json;
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,28 +33,24 @@ struct Begin {
     timeout: Option<f64>,
     /// The same key again means the same transaction.
     key: Option<String>,
+    /// A key whose transaction was aborted gets a new one.
+    #[serde(default)]
+    retry: bool,
 }
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Branch {
     database: String,
+    /// Tells several branches in one database apart.
+    #[serde(default)]
+    branch: String,
 }
 
 #[derive(Debug, Deserialize)]
 struct Wait {
     /// Seconds.
     wait: Option<f64>,
-}
-
-#[derive(Debug, Serialize)]
-struct Shown {
-    id: String,
-    #[serde(flatten)]
-    state: How,
-    /// Seconds until it is rolled back.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    expires_in: Option<f64>,
 }
 
 type Answer = Result<Response, Refusal>;
@@ -66,6 +65,9 @@ pub fn routes(service: Arc<Service>) -> Router {
         .route("/v1/transactions/{id}/steps", post(step))
         .route("/v1/transactions/{id}/commit", post(commit))
         .route("/v1/transactions/{id}/abort", post(abort))
+        .route("/v1/transactions/{id}/steps/{name}/retry", post(retry))
+        .route("/v1/transactions/{id}/steps/{name}/give-up", post(give_up))
+        .route("/v1/in-doubt", get(in_doubt))
         .route("/openapi.json", get(describe))
         .route("/metrics", get(metrics))
         .with_state(site)
@@ -100,17 +102,20 @@ fn seconds(value: Option<f64>, default: Duration, max: Duration) -> Result<Durat
     time.ok_or_else(|| Refusal::Bad(format!("{value} is no time of 0 to {} s", max.as_secs())))
 }
 
+fn transaction(id: &str) -> Result<Id, Refusal> {
+    parse_id(id).ok_or_else(|| Refusal::Bad(format!("{id:?} is no name of a transaction")))
+}
+
 async fn begin(State(site): State<Site>, body: axum::body::Bytes) -> Response {
     site.run(async move |service: Arc<Service>| {
-        let Begin { timeout, key } = read(&body)?;
+        let Begin { timeout, key, retry } = read(&body)?;
         let time = seconds(timeout, TIME.0, TIME.1)?;
-        let id = match key {
-            Some(key) => service.begin_once(key, time).await?,
+        let shown = match key {
+            Some(key) => service.begin_once(&key, time, retry).await?,
+            None if retry => return Err(Refusal::Bad("retry needs a key".to_owned())),
             None => service.begin(time).await?,
         };
-        let (state, left) = service.state(&id, Duration::ZERO).await?;
-        let expires_in = (state == How::Open).then_some(left.as_secs_f64());
-        Ok((StatusCode::CREATED, Json(Shown { id, state, expires_in })).into_response())
+        Ok((StatusCode::CREATED, Json(shown)).into_response())
     })
     .await
 }
@@ -118,13 +123,12 @@ async fn begin(State(site): State<Site>, body: axum::body::Bytes) -> Response {
 async fn show(
     State(site): State<Site>,
     Path(id): Path<String>,
-    Query(Wait { wait }): Query<Wait>,
+    query: Result<Query<Wait>, QueryRejection>,
 ) -> Response {
     site.run(async move |service: Arc<Service>| {
-        let wait = seconds(wait, Duration::ZERO, WAIT_MAX)?;
-        let (state, left) = service.state(&id, wait).await?;
-        let expires_in = (state == How::Open).then_some(left.as_secs_f64());
-        Ok(Json(Shown { id, state, expires_in }).into_response())
+        let Query(Wait { wait }) = query.map_err(|error| Refusal::Bad(error.body_text()))?;
+        let wait = seconds(wait, Duration::ZERO, ANSWER_MAX)?;
+        Ok(Json(service.show(transaction(&id)?, wait).await?).into_response())
     })
     .await
 }
@@ -135,13 +139,15 @@ async fn branch(
     body: axum::body::Bytes,
 ) -> Response {
     site.run(async move |service: Arc<Service>| {
-        let Branch { database } = read(&body)?;
-        let Sql { begin, prepare, commit, roll_back } = service.branch(&id, &database).await?;
+        let Branch { database, branch } = read(&body)?;
+        let Statements { begin, prepare, abandon, roll_back, .. } =
+            service.branch(transaction(&id)?, &database, &branch).await?;
         let statements = json!({
             "database": database,
             "begin": begin,
             "prepare": prepare,
-            "commit": commit,
+            "abandon": abandon,
+            "commit": [],
             "roll_back": roll_back,
         });
         Ok(Json(statements).into_response())
@@ -157,7 +163,7 @@ async fn step(
     site.run(async move |service: Arc<Service>| {
         let step: Step = read(&body)?;
         let name = step.name.clone();
-        let (code, told) = match service.step(&id, step).await? {
+        let (code, told) = match service.step(transaction(&id)?, step).await? {
             Tried::Answered(status @ 200..=299, text) => {
                 (StatusCode::OK, json!({ "step": name, "status": status, "answer": text }))
             }
@@ -183,11 +189,34 @@ async fn abort(State(site): State<Site>, Path(id): Path<String>) -> Response {
 
 async fn end(site: Site, id: String, commits: bool) -> Response {
     site.run(async move |service: Arc<Service>| {
-        let state = match service.end(&id, commits).await {
-            Err(Refusal::Ended(state)) => state,
-            state => state?,
-        };
-        Ok(Json(Shown { id, state, expires_in: None }).into_response())
+        Ok(Json(service.end(transaction(&id)?, commits).await?).into_response())
+    })
+    .await
+}
+
+async fn retry(State(site): State<Site>, Path(step): Path<(String, String)>) -> Response {
+    remedy(site, step, Remedy::Retry).await
+}
+
+async fn give_up(State(site): State<Site>, Path(step): Path<(String, String)>) -> Response {
+    remedy(site, step, Remedy::GiveUp).await
+}
+
+async fn remedy(site: Site, (id, name): (String, String), remedy: Remedy) -> Response {
+    site.run(async move |service: Arc<Service>| {
+        if !service.calls.remedy(transaction(&id)?, &name, remedy).await? {
+            return Err(Refusal::NotStuck(name));
+        }
+        Ok((StatusCode::ACCEPTED, Json(json!({ "step": name }))).into_response())
+    })
+    .await
+}
+
+async fn in_doubt(State(site): State<Site>) -> Response {
+    site.run(async move |service: Arc<Service>| {
+        let doubts = Doubts::gather(&service.coordinator, &service.calls);
+        let doubts = tokio::time::timeout(ANSWER_MAX, doubts).await;
+        Ok(Json(doubts.unwrap_or(Err(Error::NoSession(ANSWER_MAX)))?.json()).into_response())
     })
     .await
 }
@@ -218,11 +247,13 @@ impl IntoResponse for Refusal {
                 let body = Json(json!({ "error": error, "ended": state }));
                 return (StatusCode::CONFLICT, body).into_response();
             }
-            Refusal::NoTransaction(_) | Refusal::NoDatabase(_) => StatusCode::NOT_FOUND,
+            Refusal::NoTransaction(_) | Refusal::NoDatabase(_) | Refusal::NotStuck(_) => {
+                StatusCode::NOT_FOUND
+            }
             Refusal::Forbidden(_) => StatusCode::FORBIDDEN,
             Refusal::Bad(_) => StatusCode::BAD_REQUEST,
-            Refusal::TooMany => StatusCode::TOO_MANY_REQUESTS,
-            Refusal::Failed(quorate_tx::Error::Database { .. }) => StatusCode::BAD_GATEWAY,
+            Refusal::TooMany(_) => StatusCode::TOO_MANY_REQUESTS,
+            Refusal::Failed(Error::Database { .. }) => StatusCode::BAD_GATEWAY,
             Refusal::Failed(_) => StatusCode::SERVICE_UNAVAILABLE,
         };
         (code, Json(json!({ "error": error }))).into_response()
@@ -231,4 +262,3 @@ impl IntoResponse for Refusal {
 
 /// The usual and the longest time of a transaction. Its locks last as long.
 const TIME: (Duration, Duration) = (Duration::from_secs(30), Duration::from_secs(3_600));
-const WAIT_MAX: Duration = Duration::from_secs(60);

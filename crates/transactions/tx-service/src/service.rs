@@ -1,15 +1,19 @@
-//! The transactions that clients of this process have begun.
+//! The transactions that clients of this server begin, and the outcomes of all servers.
+//!
+//! The table has only transactions whose outcome is not final. The ensemble has the others.
 
-use crate::{Allowed, Calls, Step};
+use crate::Calls;
+use crate::calls::{ENSEMBLE_MAX, NotTried, Tried};
+use crate::entry::{ASK_EVERY, Entry, State};
+use crate::keys::Keys;
+use crate::step::{Objection, Step};
 use quorate_tx::{
-    Committed, Coordinator, Error, Lent, MariaDb, Outcome, Postgres, Sql, Transaction, is_name,
-    parse_id,
+    BranchName, Coordinator, Error, Failure, Id, Lent, MariaDb, Postgres, Resource, Statements,
+    Status, Transaction, is_name, parse_id, show_id,
 };
-use serde::Serialize;
-use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
-use tokio::sync::watch;
 use tokio::time::Instant;
 
 /// A database that clients may use, by the software that it is.
@@ -17,52 +21,73 @@ use tokio::time::Instant;
 pub enum Database {
     /// PostgreSQL.
     Postgres(Postgres),
-    /// MariaDB.
+    /// MariaDB or MySQL.
     MariaDb(MariaDb),
 }
 
-/// The transactions of the clients of this process.
+/// The limits of a server.
+#[derive(Clone, Copy, Debug)]
+pub struct Limits {
+    /// How long a key is kept after its transaction's timeout. The coordinator must keep outcomes for
+    /// at least as long.
+    pub keep_keys: Duration,
+    /// About how many keys the ensemble may have.
+    pub keys_max: u32,
+    /// How many transactions of this server may be without a final outcome.
+    pub open_max: usize,
+}
+
+impl Default for Limits {
+    fn default() -> Limits {
+        Limits { keep_keys: Duration::from_secs(3_600), keys_max: 5_000_000, open_max: 200_000 }
+    }
+}
+
+/// The transactions of the clients of this server.
 pub struct Service {
-    coordinator: Coordinator,
-    databases: BTreeMap<String, Database>,
-    calls: Calls,
-    allowed: Allowed,
-    entries: Mutex<BTreeMap<String, Arc<Entry>>>,
-    /// The transactions that clients have named. Two calls with one name wait for each other.
-    keys: tokio::sync::Mutex<BTreeMap<String, String>>,
+    pub(crate) coordinator: Coordinator,
+    pub(crate) databases: BTreeMap<String, Database>,
+    pub(crate) calls: Calls,
+    keys: Keys,
+    open_max: usize,
+    table: Mutex<Table>,
 }
 
-/// One transaction, also for a while after its end.
-struct Entry {
-    /// `None` once somebody has ended it.
-    work: tokio::sync::Mutex<Option<Transaction>>,
-    state: watch::Sender<State>,
-    until: Instant,
+#[derive(Default)]
+struct Table {
+    entries: BTreeMap<Id, Arc<Entry>>,
+    /// The last outcomes, with the reasons of aborts, which the ensemble does not keep.
+    recent: BTreeMap<Id, State>,
+    oldest_first: VecDeque<Id>,
 }
 
-/// How far a transaction is.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[serde(tag = "state", rename_all = "snake_case")]
-pub(crate) enum State {
-    /// Its client works.
-    Open,
-    /// All have committed.
-    Committed,
-    /// It is decided, and some have not committed yet.
-    Committing,
-    /// Nothing of it has happened.
-    Aborted {
-        /// Why.
-        reason: String,
-    },
-    /// It will be finished one way or the other, and nobody knows yet which.
-    Unknown,
+/// Where a transaction is.
+enum Found {
+    Here(Arc<Entry>),
+    Decided(State),
+}
+
+/// What a client is told of a transaction.
+#[derive(Debug, serde::Serialize)]
+pub(crate) struct Shown {
+    id: String,
+    #[serde(flatten)]
+    state: State,
+    /// Seconds until it is rolled back.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    expires_in: Option<f64>,
+    /// An earlier request with the same key has begun it.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    repeated: bool,
+    /// The server that has it open, if that is another one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    server: Option<String>,
 }
 
 /// Why something cannot be done.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Refusal {
-    #[error("no transaction {0} is known here: it has ended long ago, or its server is gone")]
+    #[error("no transaction {0} is known: its outcome has expired, or it was never begun")]
     NoTransaction(String),
     #[error("{0} belongs to the server at {1}")]
     Elsewhere(String, String),
@@ -70,213 +95,270 @@ pub(crate) enum Refusal {
     Ended(State),
     #[error("{0:?} is no database of this server")]
     NoDatabase(String),
-    #[error("{0}: this server may not call it; its operator allows addresses")]
+    #[error("the transaction has no step {0:?} whose confirm or cancel has failed")]
+    NotStuck(String),
+    #[error("{0}")]
     Forbidden(String),
     #[error("{0}")]
     Bad(String),
-    #[error("there are {ENTRIES_MAX} transactions already")]
-    TooMany,
+    #[error("{0}")]
+    TooMany(String),
     #[error(transparent)]
     Failed(#[from] Error),
 }
 
 impl Service {
-    /// Offers these databases, and services at allowed addresses.
+    /// Offers these databases and services. The coordinator must record every outcome.
     #[must_use]
     pub fn new(
         coordinator: Coordinator,
         databases: BTreeMap<String, Database>,
         calls: Calls,
-        allowed: Allowed,
+        limits: Limits,
     ) -> Arc<Service> {
+        let Limits { keep_keys: keep, keys_max: count_max, open_max } = limits;
         coordinator.add(&calls);
-        let (entries, keys) = (Mutex::default(), tokio::sync::Mutex::default());
-        Arc::new(Service { coordinator, databases, calls, allowed, entries, keys })
+        let (keys, table) =
+            (Keys { session: coordinator.session(), keep, count_max }, Mutex::default());
+        let service = Arc::new(Service { coordinator, databases, calls, keys, open_max, table });
+        tokio::spawn(expire_keys(Arc::downgrade(&service), service.keys.period()));
+        service
     }
 
-    pub(crate) fn coordinator(&self) -> &Coordinator {
-        &self.coordinator
+    fn table(&self) -> MutexGuard<'_, Table> {
+        self.table.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The names of the databases.
-    pub(crate) fn names(&self) -> impl Iterator<Item = &String> {
-        self.databases.keys()
-    }
-
-    fn entries(&self) -> MutexGuard<'_, BTreeMap<String, Arc<Entry>>> {
-        self.entries.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Begins a transaction, or returns the one that a client has begun with this key.
+    /// Begins a transaction, or returns the one that any server has begun with this key. With
+    /// `retries`, a key whose transaction was aborted gets a new one.
     pub(crate) async fn begin_once(
         self: &Arc<Service>,
-        key: String,
+        name: &str,
         time: Duration,
-    ) -> Result<String, Refusal> {
-        if key.len() > KEY_MAX {
+        retries: bool,
+    ) -> Result<Shown, Refusal> {
+        if name.len() > KEY_MAX {
             return Err(Refusal::Bad(format!("a key has {KEY_MAX} bytes at most")));
         }
-        let mut keys = self.keys.lock().await;
-        if let Some(id) = keys.get(&key) {
-            return Ok(id.clone());
+        loop {
+            let key = self.keys.read(name).await?;
+            if let Some(id) = key.transaction() {
+                match self.show(id, Duration::ZERO).await {
+                    Ok(Shown { state: State::Aborted { .. }, .. }) if retries => {}
+                    // Its outcome has expired, so the key has too.
+                    Err(Refusal::NoTransaction(_)) => {}
+                    Ok(shown) => return Ok(Shown { repeated: true, ..shown }),
+                    Err(Refusal::Elsewhere(_, server)) => {
+                        return Ok(Shown {
+                            repeated: true,
+                            server: Some(server),
+                            ..Shown::new(id, State::Open)
+                        });
+                    }
+                    Err(refusal) => return Err(refusal),
+                }
+            }
+            if key.is_over_limit {
+                let count = self.keys.count_max;
+                return Err(Refusal::TooMany(format!(
+                    "the ensemble has about {count} keys: lower --keep-keys"
+                )));
+            }
+            // The transaction must be in the table before another request can read its key.
+            let (id, entry) = self.open(time).await?;
+            match self.keys.bind(&key, &show_id(id), time).await {
+                Ok(true) => return Ok(Shown::of(id, &entry, State::Open)),
+                unbound => {
+                    entry.end(false).await;
+                    unbound?;
+                }
+            }
         }
-        let id = self.begin(time).await?;
-        keys.insert(key.clone(), id.clone());
-        let service = Arc::clone(self);
-        tokio::spawn(async move {
-            tokio::time::sleep(time + REMEMBER).await;
-            service.keys.lock().await.remove(&key);
-        });
-        Ok(id)
     }
 
     /// Begins a transaction. If its client does not end it in time, it is rolled back.
-    pub(crate) async fn begin(self: &Arc<Service>, time: Duration) -> Result<String, Refusal> {
-        if self.entries().len() >= ENTRIES_MAX {
-            return Err(Refusal::TooMany);
-        }
-        let transaction = self.coordinator.begin(time).await?;
-        let id = transaction.id();
-        let entry = Arc::new(Entry {
-            work: tokio::sync::Mutex::new(Some(transaction)),
-            state: watch::Sender::new(State::Open),
-            until: Instant::now() + time,
-        });
-        self.entries().insert(id.clone(), Arc::clone(&entry));
-        let (service, name) = (Arc::clone(self), id.clone());
-        tokio::spawn(async move {
-            tokio::time::sleep(time).await;
-            if let Some(late) = entry.work.lock().await.take() {
-                late.roll_back().await;
-                entry.state.send_replace(State::Aborted { reason: "its time was over".to_owned() });
-            }
-            tokio::time::sleep(REMEMBER).await;
-            service.entries().remove(&name);
-        });
-        Ok(id)
+    pub(crate) async fn begin(self: &Arc<Service>, time: Duration) -> Result<Shown, Refusal> {
+        let (id, entry) = self.open(time).await?;
+        Ok(Shown::of(id, &entry, State::Open))
     }
 
-    async fn entry(&self, id: &str) -> Result<Arc<Entry>, Refusal> {
-        if let Some(entry) = self.entries().get(id) {
-            return Ok(Arc::clone(entry));
+    async fn open(self: &Arc<Service>, time: Duration) -> Result<(Id, Arc<Entry>), Refusal> {
+        if self.table().entries.len() >= self.open_max {
+            let count = self.open_max;
+            return Err(Refusal::TooMany(format!("{count} transactions are in progress already")));
         }
-        let Some(number) = parse_id(id) else {
-            return Err(Refusal::Bad(format!("{id:?} is no name of a transaction")));
-        };
-        match self.coordinator.outcome(id).await? {
-            Some(Outcome::Commit) => return Err(Refusal::Ended(State::Committing)),
-            Some(Outcome::Abort) => {
-                let reason = "somebody has resolved it so".to_owned();
-                return Err(Refusal::Ended(State::Aborted { reason }));
-            }
-            None => {}
+        let transaction = in_time(self.coordinator.begin(time)).await?;
+        let id = parse_id(&transaction.id()).expect("a coordinator writes what it reads");
+        let entry = Arc::new(Entry::new(transaction, time));
+        self.table().entries.insert(id, Arc::clone(&entry));
+        let (service, running) = (Arc::clone(self), Arc::clone(&entry));
+        tokio::spawn(async move {
+            let state = running.run(id, &service.coordinator).await;
+            service.table().retire(id, state);
+        });
+        Ok((id, entry))
+    }
+
+    async fn find(&self, id: Id) -> Result<Found, Refusal> {
+        if let Some(found) = self.table().find(id) {
+            return Ok(found);
         }
-        match self.coordinator.process(number).await? {
-            Some(label) if label.starts_with("http") => {
-                Err(Refusal::Elsewhere(id.to_owned(), label))
-            }
-            _ => Err(Refusal::NoTransaction(id.to_owned())),
+        let status = in_time(self.coordinator.status(id)).await?;
+        if let Status::InProgress(label) = &status
+            && label.starts_with("http")
+        {
+            return Err(Refusal::Elsewhere(show_id(id), label.clone()));
+        }
+        State::of(&status).map(Found::Decided).ok_or(Refusal::NoTransaction(show_id(id)))
+    }
+
+    async fn entry(&self, id: Id) -> Result<Arc<Entry>, Refusal> {
+        match self.find(id).await? {
+            Found::Here(entry) => Ok(entry),
+            Found::Decided(state) => Err(Refusal::Ended(state)),
         }
     }
 
     /// The statements with which a client works in a database.
-    pub(crate) async fn branch(&self, id: &str, database: &str) -> Result<Sql, Refusal> {
+    pub(crate) async fn branch(
+        &self,
+        id: Id,
+        database: &str,
+        label: &str,
+    ) -> Result<Statements, Refusal> {
         let known = self.databases.get(database);
         let known = known.ok_or_else(|| Refusal::NoDatabase(database.to_owned()))?;
+        if !label.is_empty() && !is_name(label) {
+            return Err(Refusal::Bad(
+                "the name of a branch has up to 64 letters, digits and -_.".into(),
+            ));
+        }
         let entry = self.entry(id).await?;
-        let mut work = entry.work.lock().await;
-        let work = work.as_mut().ok_or_else(|| entry.ended())?;
-        Ok(match known {
+        let mut guard = entry.work.lock().await;
+        let Some(work) = guard.as_mut() else {
+            drop(guard);
+            return Err(Refusal::Ended(entry.ended().await));
+        };
+        if work.lent.len() >= BRANCHES_MAX {
+            return Err(Refusal::Bad(format!("a transaction has {BRANCHES_MAX} branches at most")));
+        }
+        let (branch, statements) = known.lend(&mut work.transaction, label, entry.time).await?;
+        if !work.lent.iter().any(|(_, other)| *other == branch) {
+            work.lent.push((known.clone(), branch));
+        }
+        Ok(statements)
+    }
+
+    /// Has a service take part.
+    pub(crate) async fn step(&self, id: Id, step: Step) -> Result<Tried, Refusal> {
+        step.check(&self.calls.shared.policy)?;
+        let entry = self.entry(id).await?;
+        let tried = match entry.work.lock().await.as_mut() {
+            Some(work) => match work.transaction.on(&self.calls).await {
+                Ok(steps) => self.calls.attempt(steps, step, entry.until).await,
+                Err(_) => Err(NotTried::Ensemble(Error::NoSession(ENSEMBLE_MAX))),
+            },
+            None => Err(NotTried::Fenced),
+        };
+        match tried {
+            Ok(tried) => Ok(tried),
+            Err(NotTried::Objected(objection)) => Err(objection.into()),
+            Err(NotTried::Ensemble(error)) => Err(error.into()),
+            Err(NotTried::Fenced) => Err(Refusal::Ended(entry.end(false).await)),
+        }
+    }
+
+    /// Ends a transaction, and says what has become of it.
+    pub(crate) async fn end(&self, id: Id, commits: bool) -> Result<Shown, Refusal> {
+        Ok(match self.find(id).await? {
+            Found::Here(entry) => Shown::new(id, entry.end(commits).await),
+            Found::Decided(state) => Shown::new(id, state),
+        })
+    }
+
+    /// How far a transaction is. Waits up to `wait` for a final state.
+    pub(crate) async fn show(&self, id: Id, wait: Duration) -> Result<Shown, Refusal> {
+        let until = Instant::now() + wait;
+        loop {
+            match self.find(id).await? {
+                Found::Here(entry) => {
+                    return Ok(Shown::of(id, &entry, entry.wait(wait, State::is_final).await));
+                }
+                Found::Decided(state) if state.is_final() || Instant::now() >= until => {
+                    return Ok(Shown::new(id, state));
+                }
+                Found::Decided(_) => {
+                    tokio::time::sleep_until(until.min(Instant::now() + ASK_EVERY)).await
+                }
+            }
+        }
+    }
+}
+
+impl Table {
+    fn find(&self, id: Id) -> Option<Found> {
+        let here = self.entries.get(&id).cloned().map(Found::Here);
+        here.or_else(|| self.recent.get(&id).cloned().map(Found::Decided))
+    }
+
+    fn retire(&mut self, id: Id, state: State) {
+        self.entries.remove(&id);
+        if state.is_final() {
+            self.recent.insert(id, state);
+            self.oldest_first.push_back(id);
+        }
+        if self.oldest_first.len() > RECENT_MAX {
+            self.oldest_first.pop_front().and_then(|oldest| self.recent.remove(&oldest));
+        }
+    }
+}
+
+impl Shown {
+    fn new(id: Id, state: State) -> Shown {
+        Shown { id: show_id(id), state, expires_in: None, repeated: false, server: None }
+    }
+
+    fn of(id: Id, entry: &Entry, state: State) -> Shown {
+        let left = entry.until.saturating_duration_since(Instant::now());
+        Shown {
+            expires_in: (state == State::Open).then_some(left.as_secs_f64()),
+            ..Shown::new(id, state)
+        }
+    }
+}
+
+impl Database {
+    async fn lend(
+        &self,
+        transaction: &mut Transaction,
+        label: &str,
+        time: Duration,
+    ) -> Result<(BranchName, Statements), Error> {
+        Ok(match self {
             Database::Postgres(database) => {
-                Lent::<Postgres>::sql(work.on(&Lent(database.clone())).await?)
+                let branch = transaction.branch(&Lent(database.clone()), label).await?;
+                (branch.clone(), Lent::<Postgres>::statements(branch, time))
             }
             Database::MariaDb(database) => {
-                Lent::<MariaDb>::sql(work.on(&Lent(database.clone())).await?)
+                let branch = transaction.branch(&Lent(database.clone()), label).await?;
+                (branch.clone(), Lent::<MariaDb>::statements(branch, time))
             }
         })
     }
 
-    /// Has a service take part.
-    pub(crate) async fn step(&self, id: &str, step: Step) -> Result<crate::calls::Tried, Refusal> {
-        if !is_name(&step.name) {
-            let text = "the name of a step has 1 to 64 letters, digits and -_.";
-            return Err(Refusal::Bad(text.to_owned()));
+    pub(crate) async fn disconnect(&self, branch: &BranchName) -> Result<(), Failure> {
+        match self {
+            Database::Postgres(database) => database.disconnect(branch).await,
+            Database::MariaDb(database) => database.disconnect(branch).await,
         }
-        let requests = [Some(&step.attempt), step.confirm.as_ref(), step.cancel.as_ref()];
-        for request in requests.into_iter().flatten() {
-            if !self.allowed.has(&request.url) {
-                return Err(Refusal::Forbidden(request.url.chars().take(200).collect()));
-            }
-        }
-        let entry = self.entry(id).await?;
-        let mut work = entry.work.lock().await;
-        let work = work.as_mut().ok_or_else(|| entry.ended())?;
-        let steps = work.on(&self.calls).await?;
-        let tried = self.calls.attempt(steps, step).await;
-        let database = "services".to_owned();
-        tried.map_err(|failure| Refusal::Failed(Error::Database { database, failure }))
-    }
-
-    /// Ends a transaction, and says what has become of it. Whoever asks again gets the same answer.
-    pub(crate) async fn end(&self, id: &str, commits: bool) -> Result<State, Refusal> {
-        let entry = self.entry(id).await?;
-        let work = entry.work.lock().await.take();
-        if let Some(work) = work {
-            let (entry, coordinator) = (Arc::clone(&entry), self.coordinator.clone());
-            let id = id.to_owned();
-            // It goes on if the client hangs up.
-            tokio::spawn(async move {
-                let state = if commits {
-                    State::of(work.commit().await)
-                } else {
-                    work.roll_back().await;
-                    State::Aborted { reason: "as it was told to".to_owned() }
-                };
-                let is_left = state == State::Committing;
-                entry.state.send_replace(state);
-                if is_left {
-                    coordinator.settled(&id).await;
-                    entry.state.send_replace(State::Committed);
-                }
-            });
-        }
-        Ok(entry.wait(ANSWER_MAX).await)
-    }
-
-    /// How far a transaction is, and how long its client has left. Waits for its end for this time.
-    pub(crate) async fn state(
-        &self,
-        id: &str,
-        wait: Duration,
-    ) -> Result<(State, Duration), Refusal> {
-        let entry = match self.entry(id).await {
-            Err(Refusal::Ended(state)) => return Ok((state, Duration::ZERO)),
-            entry => entry?,
-        };
-        let state = entry.wait(wait.min(ANSWER_MAX)).await;
-        Ok((state, entry.until.saturating_duration_since(Instant::now())))
     }
 }
 
-impl Entry {
-    fn ended(&self) -> Refusal {
-        Refusal::Ended(self.state.borrow().clone())
-    }
-
-    async fn wait(&self, time: Duration) -> State {
-        let mut states = self.state.subscribe();
-        let _ = tokio::time::timeout(time, states.wait_for(|state| *state != State::Open)).await;
-        states.borrow().clone()
-    }
-}
-
-impl State {
-    fn of(outcome: Result<Committed, Error>) -> State {
-        match outcome {
-            Ok(Committed::Everywhere) => State::Committed,
-            Ok(Committed::BeingFinished) => State::Committing,
-            Err(Error::Aborted(why)) => State::Aborted { reason: why.to_string() },
-            Err(_) => State::Unknown,
+impl From<Objection> for Refusal {
+    fn from(objection: Objection) -> Refusal {
+        match objection {
+            Objection::Invalid(text) => Refusal::Bad(text),
+            Objection::Forbidden(text) => Refusal::Forbidden(text),
         }
     }
 }
@@ -287,10 +369,21 @@ impl std::fmt::Debug for Service {
     }
 }
 
-/// So long after its time a transaction is known here.
-const REMEMBER: Duration = Duration::from_secs(600);
+/// A request to an ensemble without a quorum would wait for as long as that lasts.
+async fn in_time<T>(work: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
+    tokio::time::timeout(ENSEMBLE_MAX, work).await.unwrap_or(Err(Error::NoSession(ENSEMBLE_MAX)))
+}
+
+async fn expire_keys(service: Weak<Service>, period: Duration) {
+    while let Some(keys) = service.upgrade().map(|service| service.keys.clone()) {
+        if let Err(error) = keys.expire().await {
+            tracing::warn!(%error, "expired keys are left for the next time");
+        }
+        drop(keys);
+        tokio::time::sleep(period).await;
+    }
+}
+
 const KEY_MAX: usize = 200;
-/// Each takes about a kilobyte.
-const ENTRIES_MAX: usize = 200_000;
-/// The longest time that a client waits for an answer.
-const ANSWER_MAX: Duration = Duration::from_secs(60);
+const BRANCHES_MAX: usize = 1_000;
+const RECENT_MAX: usize = 10_000;

@@ -105,16 +105,14 @@ fn a_node_is_not_created_again_before_a_sync_has_succeeded() {
     let (mut creates, mut syncs) = (0, 0);
     while syncs < 10 {
         let Step::Ask(n, request) = steps.remove(0) else { panic!("{steps:?}") };
-        let outcome = match request {
-            Request::Write(_) => {
-                creates += 1;
-                Err(Error::Unknown)
-            }
-            Request::Sync { .. } => {
-                syncs += 1;
-                Err(Error::ConnectionLost)
-            }
-            _ => Ok(Reply::Children(std::iter::empty::<String>().collect())),
+        let outcome = if let Request::Write(_) = request {
+            creates += 1;
+            Err(Error::Unknown)
+        } else if let Request::Sync { .. } = request {
+            syncs += 1;
+            Err(Error::ConnectionLost)
+        } else {
+            Ok(Reply::Children(std::iter::empty::<String>().collect()))
         };
         place.handle(Fact::Answered(n, outcome), &mut steps);
     }

@@ -2,6 +2,7 @@
 
 use anyhow::{Result, bail};
 use clap::Parser;
+use e2e::bank::Tellers;
 use std::time::Duration;
 
 /// Tellers move money between two databases, while tellers, databases and members of the ensemble are
@@ -14,6 +15,9 @@ struct Arguments {
     /// Which faults happen
     #[arg(long, default_value_t = 1)]
     seed: u64,
+    /// Use the Python client and two servers, with PgBouncer and failovers
+    #[arg(long)]
+    python: bool,
     /// Be a teller: a number, the ensemble, and the parameters of both databases
     #[arg(long, num_args = 4, hide = true)]
     teller: Vec<String>,
@@ -25,7 +29,8 @@ fn main() -> Result<()> {
         [] => {
             let program = std::env::current_exe()?;
             let time = Duration::from_secs(arguments.seconds);
-            println!("{}", e2e::bank::run(&program, time, arguments.seed)?);
+            let tellers = if arguments.python { Tellers::Python } else { Tellers::Rust(&program) };
+            println!("{}", e2e::bank::run(tellers, time, arguments.seed)?);
             Ok(())
         }
         [number, servers, postgres, mariadb] => {

@@ -1,9 +1,7 @@
-#!/usr/bin/env python3
-"""Moves money between databases by the API of `quorate tx serve`: transactions API POSTGRES MARIADB_SOCKET
+"""Moves money by the plain API of `quorate tx serve`: statements.py API POSTGRES MARIADB_SOCKET
 
-The connections are those of psycopg and PyMySQL: the program begins and prepares its branches on them with the
-statements that the API gives it. Both databases have a table `accounts`. The test `transactions` of the crate e2e
-starts everything and runs this; .ci/install brings the drivers.
+It uses the API as callers of the previous release do, with the statements `commit` and `roll_back`. Both databases
+have a table `accounts`. The tests `transactions` of the crate e2e run the programs of this directory.
 """
 
 from __future__ import annotations
@@ -128,7 +126,7 @@ class House:
         self.parameters = parameters
         self.socket = socket
 
-    def stores(self) -> tuple[Bank, Shop]:
+    def stores(self) -> tuple[Store, Store]:
         return Bank(self.parameters), Shop(self.socket)
 
     def balances(self) -> tuple[int, int]:
@@ -146,12 +144,12 @@ def commits(house: House, tally: Tally) -> None:
     ends = [(store, work(api, transfer, store, amount)) for store, amount in ((bank, -10), (shop, 10))]
     state = api.commit(transfer)
     tally.same("a commit is decided while the connections are open", True, state in ("committed", "committing"))
-    # PostgreSQL's branch belongs to nobody any more; MariaDB's has to be finished by its own connection.
-    shop.run(ends[1][1]["commit"])
-    tally.same("money has moved", (90, 110), house.balances())
+    for store, sql in ends:
+        store.run(sql["commit"])
     end = time.monotonic() + SECONDS_MAX
     while api.commit(transfer) != "committed" and time.monotonic() < end:
         time.sleep(0.05)
+    tally.same("money has moved", (90, 110), house.balances())
     again = [api.commit(transfer) for _ in range(10)]
     tally.same("the same call has the same answer", {"committed"}, set(again))
 

@@ -1,0 +1,118 @@
+//! Sends requests to services that take part in transactions, and keeps the connections open.
+
+use crate::connect::{Secure, connect};
+use crate::http::{self, HEAD_MAX, explain};
+use crate::secrets::Secrets;
+use crate::target::Target;
+use crate::{Limit, Trust};
+use checks::Tls;
+use hyper::client::conn::http1::{Builder, SendRequest};
+use hyper::header::CONNECTION;
+use hyper::{Method, Request};
+use hyper_util::rt::TokioIo;
+use registry::model::OUTPUT_MAX;
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+/// A request that may safely arrive twice.
+#[derive(Clone, Copy, Debug)]
+pub struct Call<'a> {
+    /// Where to.
+    pub url: &'a str,
+    /// Such as `POST`.
+    pub method: &'a str,
+    /// Names and values.
+    pub headers: &'a [(String, String)],
+    /// What to send.
+    pub body: &'a str,
+    /// How long it may take.
+    pub time: Duration,
+}
+
+/// An HTTP/1.1 client with a pool of connections.
+#[derive(Debug)]
+pub struct Caller {
+    trust: Trust,
+    idle: Mutex<Idle>,
+}
+
+/// Connections by scheme and host, each with the time of its last use.
+type Idle = BTreeMap<(bool, String), Vec<(SendRequest<String>, Instant)>>;
+
+impl Caller {
+    /// A client without connections.
+    #[must_use]
+    pub fn new(trust: Trust) -> Caller {
+        Caller { trust, idle: Mutex::default() }
+    }
+
+    /// Sends a request, and returns the status and the first 4 KiB of the body. It follows no
+    /// redirection.
+    ///
+    /// # Errors
+    /// Why there is no answer. The text has no credentials.
+    pub async fn call(&self, call: &Call<'_>) -> Result<(u16, String), String> {
+        let (target, limit) = (Target::parse(call.url)?, Limit::new(call.time));
+        let method = Method::from_bytes(call.method.as_bytes());
+        let method = method.map_err(|_| "the method has characters that none has".to_owned())?;
+        let headers = http::headers(call.headers)?;
+        let request = || -> Request<String> {
+            let mut request = http::request(&target, &method, &headers, call.body);
+            request.headers_mut().remove(CONNECTION);
+            request
+        };
+        let origin = (target.is_secure, target.host.clone());
+        let send = async {
+            // The service may have closed an idle connection just now.
+            if let Some(mut sender) = self.take(&origin)
+                && sender.ready().await.is_ok()
+                && let Ok(response) = sender.send_request(request()).await
+            {
+                return Ok((sender, response));
+            }
+            let mut sender = self.open(&target).await?;
+            let response = sender.send_request(request()).await.map_err(|error| explain(&error))?;
+            Ok((sender, response))
+        };
+        let sent = limit.within(send).await;
+        let (sender, response) =
+            sent.map_err(|error| Secrets::new(&target, call.headers).hide(error))?;
+        let status = response.status().as_u16();
+        let body = http::read(response.into_body(), limit.end).await;
+        if body.len() < OUTPUT_MAX && tokio::time::Instant::now() < limit.end {
+            let mut idle = self.idle();
+            let senders = idle.entry(origin).or_default();
+            if senders.len() < IDLE_MAX {
+                senders.push((sender, Instant::now()));
+            }
+        }
+        Ok((status, body))
+    }
+
+    async fn open(&self, target: &Target) -> Result<SendRequest<String>, String> {
+        let secure = Secure { tls: &Tls::default(), trust: &self.trust, protocol: "http/1.1" };
+        let stream = connect(&target.address, target.is_secure.then_some(secure)).await?;
+        let handshake = Builder::new().max_buf_size(HEAD_MAX).handshake(TokioIo::new(stream));
+        let (sender, connection) = handshake.await.map_err(|error| explain(&error))?;
+        // It ends with its sender.
+        tokio::spawn(connection);
+        Ok(sender)
+    }
+
+    fn take(&self, origin: &(bool, String)) -> Option<SendRequest<String>> {
+        let mut idle = self.idle();
+        let senders = idle.get_mut(origin)?;
+        senders.drain(..senders.partition_point(|(_, since)| since.elapsed() > KEEP_MAX));
+        senders.pop().map(|(sender, _)| sender)
+    }
+
+    fn idle(&self) -> MutexGuard<'_, Idle> {
+        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Idle connections to one host.
+const IDLE_MAX: usize = 256;
+/// Short, because a firewall may drop an idle connection silently, and a call would time out.
+const KEEP_MAX: Duration = Duration::from_secs(5);

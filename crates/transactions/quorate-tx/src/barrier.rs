@@ -1,0 +1,132 @@
+//! A table that makes a TCC or saga service safe against repeated, missing and late calls.
+//!
+//! Call the barrier first in the local transaction that does the work, and commit that transaction
+//! whatever the [`Verdict`] is. A cancel also inserts the row of its try, so the primary key orders
+//! the two even when they run at the same time.
+
+use crate::is_name;
+use mysql_async::prelude::Queryable;
+
+/// Creates the table in PostgreSQL.
+pub const POSTGRES_TABLE: &str = "CREATE TABLE IF NOT EXISTS quorate_barrier (
+  transaction_id VARCHAR(64), step VARCHAR(64), action VARCHAR(8),
+  created_at TIMESTAMPTZ NOT NULL DEFAULT now(),
+  PRIMARY KEY (transaction_id, step, action))";
+
+/// Creates the table in MariaDB or MySQL.
+pub const MYSQL_TABLE: &str = "CREATE TABLE IF NOT EXISTS quorate_barrier (
+  transaction_id VARBINARY(64), step VARBINARY(64), action VARBINARY(8),
+  created_at DATETIME NOT NULL DEFAULT CURRENT_TIMESTAMP,
+  PRIMARY KEY (transaction_id, step, action)) ENGINE = InnoDB";
+
+/// One call of a service.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Barrier {
+    /// The transaction and the step, as SQL literals.
+    key: [String; 2],
+    action: Action,
+}
+
+/// What the service does with a call.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[must_use = "the work must be done only if the verdict is `Run`"]
+pub enum Verdict {
+    /// Do the work, and answer 200.
+    Run,
+    /// Do nothing, and answer 200: it is a repeated call, or a cancel without a try.
+    Skip,
+    /// Do nothing, and answer 409: it is a try after its cancel.
+    Refuse,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Action {
+    Try,
+    Confirm,
+    Cancel,
+}
+
+impl Barrier {
+    /// Takes the headers `Quorate-Transaction`, `Quorate-Step` and `Quorate-Action`. `None` if they
+    /// are not from Quorate.
+    #[must_use]
+    pub fn new(transaction: &str, step: &str, action: &str) -> Option<Barrier> {
+        let action = match action {
+            "try" => Action::Try,
+            "confirm" => Action::Confirm,
+            "cancel" => Action::Cancel,
+            _ => return None,
+        };
+        // Names have no quotes, so the statements need no parameters, which PgBouncer would refuse.
+        let key = [transaction, step].map(|name| format!("'{name}'"));
+        (is_name(transaction) && is_name(step)).then_some(Barrier { key, action })
+    }
+
+    /// Passes the barrier within a transaction of PostgreSQL.
+    ///
+    /// # Errors
+    /// If the database fails. Roll back then, and answer 500.
+    pub async fn postgres(
+        &self,
+        transaction: &tokio_postgres::Transaction<'_>,
+    ) -> Result<Verdict, tokio_postgres::Error> {
+        let mut counts = Vec::new();
+        for sql in self.statements("INSERT", "ON CONFLICT DO NOTHING") {
+            let count = transaction.simple_query(&sql).await?.into_iter().find_map(|message| {
+                let tokio_postgres::SimpleQueryMessage::CommandComplete(count) = message else {
+                    return None;
+                };
+                Some(count)
+            });
+            counts.push(count == Some(1));
+        }
+        Ok(self.verdict(&counts))
+    }
+
+    /// Passes the barrier within a transaction of MariaDB or MySQL.
+    ///
+    /// # Errors
+    /// If the database fails. Roll back then, and answer 500.
+    pub async fn mysql(
+        &self,
+        transaction: &mut mysql_async::Transaction<'_>,
+    ) -> Result<Verdict, mysql_async::Error> {
+        let mut counts = Vec::new();
+        for sql in self.statements("INSERT IGNORE", "") {
+            let rows: Vec<u8> = transaction.query(&sql).await?;
+            let is_query = sql.starts_with("SELECT");
+            counts.push(if is_query { !rows.is_empty() } else { transaction.affected_rows() == 1 });
+        }
+        Ok(self.verdict(&counts))
+    }
+
+    fn statements(&self, insert: &str, or_skip: &str) -> Vec<String> {
+        let [transaction, step] = &self.key;
+        let insert = |action: &str| {
+            format!(
+                "{insert} INTO quorate_barrier (transaction_id, step, action) \
+                 VALUES ({transaction}, {step}, '{action}') {or_skip}"
+            )
+        };
+        let is_cancelled = format!(
+            "SELECT 1 FROM quorate_barrier \
+             WHERE transaction_id = {transaction} AND step = {step} AND action = 'cancel'"
+        );
+        match self.action {
+            Action::Try => vec![insert("try"), is_cancelled],
+            Action::Confirm => vec![insert("confirm")],
+            Action::Cancel => vec![insert("try"), insert("cancel")],
+        }
+    }
+
+    /// `has_row` says for each statement whether it has inserted or found a row.
+    fn verdict(&self, has_row: &[bool]) -> Verdict {
+        match (self.action, has_row) {
+            (Action::Try, [_, true]) => Verdict::Refuse,
+            (Action::Try, [true, false])
+            | (Action::Confirm, [true])
+            | (Action::Cancel, [false, true]) => Verdict::Run,
+            _ => Verdict::Skip,
+        }
+    }
+}

@@ -1,0 +1,142 @@
+//! The format in which outcomes are kept after their records are deleted: four bits each.
+//!
+//! `ROOT/outcomes/EPOCH` has a [`Header`], and its child `N` has the [`Mark`]s of the transactions
+//! from `N * BLOCK` on. The mark of a commit is written in the same request as its record, so a
+//! transaction without that mark has not committed through the ensemble.
+
+use std::fmt;
+use std::time::Duration;
+
+/// How long and how completely a process keeps its outcomes.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Retention {
+    pub(crate) time: Duration,
+    /// Every commit is recorded, so a missing mark means an abort once the process is gone.
+    pub(crate) is_complete: bool,
+}
+
+impl Retention {
+    pub(crate) fn is_on(self) -> bool {
+        !self.time.is_zero()
+    }
+}
+
+/// An outcome. The kinds of commit differ in what a prepared branch means that turns up afterwards.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Mark {
+    Aborted = 1,
+    /// The database has lost the commit of that branch.
+    Committed = 2,
+    /// The database has lost the commit, or a client has run the statements of its branch twice.
+    CommittedLent = 3,
+    /// The statements of a branch were handed out twice, so it is a duplicate.
+    CommittedShared = 4,
+}
+
+impl Mark {
+    /// The mark of transaction `number` in its block.
+    pub(crate) fn get(block: &[u8], number: u64) -> Option<Mark> {
+        let (at, shift) = position(number);
+        let bits = block.get(at)? >> shift & 0xf;
+        let all = [Mark::Aborted, Mark::Committed, Mark::CommittedLent, Mark::CommittedShared];
+        all.into_iter().find(|mark| *mark as u8 == bits)
+    }
+
+    /// Sets it, unless the transaction has a mark.
+    pub(crate) fn put(self, block: &mut Vec<u8>, number: u64) {
+        let (at, shift) = position(number);
+        block.resize(block.len().max(at + 1), 0);
+        if block[at] >> shift & 0xf == 0 {
+            block[at] |= (self as u8) << shift;
+        }
+    }
+}
+
+fn position(number: u64) -> (usize, u8) {
+    ((number % BLOCK / 2) as usize, if number.is_multiple_of(2) { 0 } else { 4 })
+}
+
+/// What is kept of one epoch, as words `NAME=NUMBER`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Header {
+    /// The marks of lower numbers have expired.
+    pub(crate) low: u64,
+    pub(crate) keep_ms: u64,
+    pub(crate) is_complete: bool,
+    /// When a sweep found the process gone, by the ensemble's clock; 0 before that.
+    pub(crate) ended_ms: u64,
+}
+
+impl Header {
+    pub(crate) fn new(first: u64, retention: Retention) -> Header {
+        let keep_ms = u64::try_from(retention.time.as_millis()).unwrap_or(u64::MAX);
+        Header { low: first, keep_ms, is_complete: retention.is_complete, ended_ms: 0 }
+    }
+
+    /// Reads what [`fmt::Display`] writes, and skips words that later releases add.
+    pub(crate) fn parse(data: &[u8]) -> Option<Header> {
+        let text = std::str::from_utf8(data).ok()?;
+        let field = |name: &str| {
+            text.split(' ').find_map(|word| word.strip_prefix(name)?.parse::<u64>().ok())
+        };
+        Some(Header {
+            low: field("low=")?,
+            keep_ms: field("keep_ms=")?,
+            is_complete: field("complete=")? == 1,
+            ended_ms: field("ended_ms=")?,
+        })
+    }
+
+    /// Whether the process can have used this number, given how many blocks it has. Others belong to
+    /// an epoch of the same number from before a reset.
+    pub(crate) fn covers(&self, number: u64, blocks: i32) -> bool {
+        let written = u64::try_from(blocks).unwrap_or(0) * BLOCK;
+        number.checked_sub(self.low).is_some_and(|offset| offset < written + UNMARKED_MAX)
+    }
+}
+
+impl fmt::Display for Header {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Header { low, keep_ms, is_complete, ended_ms } = *self;
+        let complete = u8::from(is_complete);
+        write!(f, "low={low} keep_ms={keep_ms} complete={complete} ended_ms={ended_ms}")
+    }
+}
+
+/// Transactions in one block of 2 KiB. Each batch of commits rewrites its block.
+pub(crate) const BLOCK: u64 = 4_096;
+/// More transactions than a process can begin after its last mark, before its session ends.
+const UNMARKED_MAX: u64 = 10_000_000;
+
+#[cfg(test)]
+mod tests {
+    use super::{BLOCK, Header, Mark};
+    use base::Rng;
+    use std::collections::BTreeMap;
+
+    #[test]
+    fn a_block_keeps_the_first_mark_of_each_transaction() {
+        let (mut rng, mut block, mut model) = (Rng::new(1), Vec::new(), BTreeMap::new());
+        let all = [Mark::Aborted, Mark::Committed, Mark::CommittedLent, Mark::CommittedShared];
+        for _ in 0..3_000 {
+            let (number, mark) = (7 * BLOCK + rng.below(BLOCK), all[rng.below(4) as usize]);
+            mark.put(&mut block, number);
+            model.entry(number).or_insert(mark);
+        }
+        for number in 7 * BLOCK..8 * BLOCK {
+            assert_eq!(Mark::get(&block, number), model.get(&number).copied());
+        }
+        assert!(block.len() <= 2_048);
+    }
+
+    #[test]
+    fn a_header_is_read_as_it_was_written() {
+        let mut rng = Rng::new(2);
+        for _ in 0..1_000 {
+            let [low, keep_ms, ended_ms] = [(); 3].map(|()| rng.next_u64() >> rng.below(64));
+            let header = Header { low, keep_ms, is_complete: rng.one_in(2), ended_ms };
+            assert_eq!(Header::parse(format!("{header} later=1").as_bytes()), Some(header));
+        }
+        assert_eq!(Header::parse(b"low=1"), None);
+    }
+}

@@ -1,0 +1,201 @@
+//! Reads and expires the outcomes that the ensemble keeps. `marks` has their format.
+
+use crate::Error;
+use crate::coordinator::{Coordinator, Shared};
+use crate::ledger::Ledger;
+use crate::marks::{BLOCK, Header, Mark};
+use crate::seat::Seat;
+use atomic_commit::Outcome;
+use atomic_commit::sweep::Id;
+use quorate_client::{Client, Error as Refusal, Transaction, if_there};
+use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+
+/// How far a transaction is, as any process can learn it from the ensemble.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Status {
+    /// The process with this label lives, and has recorded no outcome.
+    InProgress(String),
+    /// It is decided, and some branches may not have committed yet.
+    Committing,
+    /// All branches have committed.
+    Committed,
+    /// It will never commit.
+    Aborted,
+    /// The ensemble has never seen it, or its outcome has expired.
+    NotKnown,
+}
+
+impl Status {
+    /// The decision, if there is one.
+    #[must_use]
+    pub fn outcome(&self) -> Option<Outcome> {
+        match self {
+            Status::Committing | Status::Committed => Some(Outcome::Commit),
+            Status::Aborted => Some(Outcome::Abort),
+            Status::InProgress(_) | Status::NotKnown => None,
+        }
+    }
+}
+
+impl Coordinator {
+    /// How far a transaction of any process is. See [`Setup::keep_outcomes`](crate::Setup::keep_outcomes).
+    ///
+    /// # Errors
+    /// If the ensemble cannot be asked.
+    pub async fn status(&self, id: Id) -> Result<Status, Error> {
+        let ledger = &self.shared.ledger;
+        let seat = ledger.seat().await;
+        let next = seat.next.load(Ordering::Relaxed);
+        let is_own = id.epoch == seat.epoch;
+        if is_own && !(seat.first..next).contains(&id.number) {
+            return Ok(Status::NotKnown);
+        }
+        let has_ended = is_own && !self.shared.under_way().contains_key(&id);
+        // The order matters. A process that is seen gone has made all its records before, and a block
+        // that has expired is seen in the header after it.
+        let (client, outcomes) = (&seat.client, ledger.outcomes_path(id.epoch));
+        client.sync(&ledger.root).await?;
+        let (existed, live) = (client.exists(&outcomes), client.get(&ledger.live_path(id.epoch)));
+        let (existed, live) = (existed.await?.is_some(), if_there(live.await)?);
+        let mark = ledger.mark(client, id).await?;
+        let record = ledger.read(client, id).await?.map(|record| record.outcome);
+        match (mark, record) {
+            (Some(Mark::Aborted), _) | (None, Some(Outcome::Abort)) => return Ok(Status::Aborted),
+            (_, Some(Outcome::Commit)) if !has_ended => return Ok(Status::Committing),
+            (Some(_), _) | (None, Some(Outcome::Commit)) => return Ok(Status::Committed),
+            (None, None) => {}
+        }
+        let header = if_there(client.get(&outcomes).await)?.filter(|_| existed);
+        let header =
+            header.and_then(|(data, stat)| Some((Header::parse(&data)?, stat.num_children)));
+        if header.is_some_and(|(header, blocks)| !header.covers(id.number, blocks)) {
+            return Ok(Status::NotKnown);
+        }
+        Ok(match live.filter(|_| !has_ended) {
+            Some((label, _)) => Status::InProgress(String::from_utf8_lossy(&label).into_owned()),
+            None if header.is_some_and(|(header, _)| header.is_complete) => Status::Aborted,
+            None => Status::NotKnown,
+        })
+    }
+}
+
+/// When a process next looks for expired outcomes.
+#[derive(Debug, Default)]
+pub(crate) struct Expiry {
+    last: Option<Instant>,
+    /// The ensemble's time at which the outcomes of an ended epoch expire.
+    due: BTreeMap<u64, u64>,
+}
+
+impl Ledger {
+    pub(crate) fn outcomes_path(&self, epoch: u64) -> String {
+        format!("{}/outcomes/{epoch}", self.root)
+    }
+
+    pub(crate) fn block_path(&self, id: Id) -> String {
+        format!("{}/{}", self.outcomes_path(id.epoch), id.number / BLOCK)
+    }
+
+    pub(crate) async fn mark(&self, client: &Client, id: Id) -> Result<Option<Mark>, Refusal> {
+        let block = if_there(client.get(&self.block_path(id)).await)?;
+        Ok(block.and_then(|(block, _)| Mark::get(&block, id.number)))
+    }
+}
+
+impl Shared {
+    /// Deletes expired outcomes: this process's oldest ones, and those of processes that are gone.
+    pub(crate) async fn expire(&self, seat: &Seat, expiry: &mut Expiry) -> Result<(), Error> {
+        let (ledger, client) = (&self.ledger, &seat.client);
+        let every = (ledger.retention.time / 4).min(EXPIRE_EVERY);
+        if expiry.last.is_some_and(|last| last.elapsed() < every) {
+            return Ok(());
+        }
+        expiry.last = Some(Instant::now());
+        let now = ledger.fence(client).await?;
+        let epochs = numbers(client, &format!("{}/outcomes", ledger.root)).await?;
+        let living = ledger.processes(client).await?;
+        expiry.due.retain(|epoch, _| epochs.binary_search(epoch).is_ok());
+        for epoch in epochs {
+            let path = ledger.outcomes_path(epoch);
+            let result = if epoch == seat.epoch {
+                self.expire_own(seat, &path, now).await
+            } else if !living.contains_key(&epoch)
+                && expiry.due.get(&epoch).is_none_or(|due| *due <= now)
+            {
+                expire_ended(client, &path, now).await.map(|due| _ = expiry.due.insert(epoch, due))
+            } else {
+                continue;
+            };
+            match result {
+                // Another process is doing the same.
+                Ok(()) | Err(Refusal::NoNode | Refusal::BadVersion | Refusal::NotEmpty) => {}
+                Err(error) => return Err(error.into()),
+            }
+        }
+        Ok(())
+    }
+
+    async fn expire_own(&self, seat: &Seat, path: &str, now: u64) -> Result<(), Refusal> {
+        let client = &seat.client;
+        let Some(mut header) = Header::parse(&client.get(path).await?.0) else { return Ok(()) };
+        let oldest = {
+            let under_way = self.under_way();
+            let mut own = under_way.range(Id { epoch: seat.epoch, number: 0 }..);
+            own.next().map_or(seat.next.load(Ordering::Relaxed), |(id, _)| id.number)
+        };
+        for block in header.low / BLOCK..oldest / BLOCK {
+            let node = format!("{path}/{block}");
+            let Some(stat) = client.exists(&node).await? else { continue };
+            if stat.mtime.cast_unsigned().saturating_add(header.keep_ms) > now {
+                break;
+            }
+            header.low = header.low.max((block + 1) * BLOCK);
+            let expire = Transaction::new().set(path, header.to_string(), None).delete(&node, None);
+            client.multi(expire).await?;
+        }
+        Ok(())
+    }
+}
+
+/// Starts the clock of an ended epoch, or deletes it when its time is over. Returns that time.
+async fn expire_ended(client: &Client, path: &str, now: u64) -> Result<u64, Refusal> {
+    let (data, stat) = client.get(path).await?;
+    let Some(mut header) = Header::parse(&data) else { return Ok(u64::MAX) };
+    let is_useless = !header.is_complete && stat.num_children == 0;
+    if header.ended_ms == 0 && !is_useless {
+        header.ended_ms = now;
+        client.set(path, header.to_string(), Some(stat.version)).await?;
+    }
+    let due = header.ended_ms.saturating_add(header.keep_ms);
+    if due <= now || is_useless {
+        // A block that is already deleted must not read as aborts.
+        header.is_complete = false;
+        client.set(path, header.to_string(), None).await?;
+        // The list of a busy process's blocks can be larger than one answer. They are consecutive.
+        let unlisted = u64::try_from(stat.num_children - LISTED_MAX).unwrap_or(0);
+        let first = header.low / BLOCK;
+        for block in first..first + unlisted {
+            header.low = (block + 1) * BLOCK;
+            client.set(path, header.to_string(), None).await?;
+            if_there(client.delete(&format!("{path}/{block}"), None).await)?;
+        }
+        for block in numbers(client, path).await? {
+            if_there(client.delete(&format!("{path}/{block}"), None).await)?;
+        }
+        client.delete(path, None).await?;
+    }
+    Ok(due)
+}
+
+/// The children of a node that are numbers, in order.
+async fn numbers(client: &Client, path: &str) -> Result<Vec<u64>, Refusal> {
+    let names = client.children(path).await?;
+    let mut numbers: Vec<u64> = names.iter().filter_map(|name| name.parse().ok()).collect();
+    numbers.sort_unstable();
+    Ok(numbers)
+}
+
+const EXPIRE_EVERY: Duration = Duration::from_secs(60);
+const LISTED_MAX: i32 = 10_000;

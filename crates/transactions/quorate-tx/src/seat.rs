@@ -1,0 +1,131 @@
+//! This process's registration in the ensemble: an ephemeral node that lets it record commits.
+
+use crate::ledger::{Ledger, epoch_of, make, unfit};
+use crate::marks::Header;
+use crate::{Domain, Error};
+use quorate_client::{Builder, Client, Error as Refusal, Mode};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+use tokio::sync::watch;
+
+/// The right to record commits, as long as a session lives.
+#[derive(Debug)]
+pub(crate) struct Seat {
+    pub(crate) client: Client,
+    pub(crate) epoch: u64,
+    pub(crate) domain: Domain,
+    /// The path of the ephemeral node.
+    pub(crate) live: String,
+    /// The number of its first transaction. It is random, because epochs begin again when the root is
+    /// deleted or restored, and services recognize a transaction by its ID alone.
+    pub(crate) first: u64,
+    /// The number of its next transaction.
+    pub(crate) next: AtomicU64,
+    has_left: AtomicBool,
+}
+
+/// The present seat, or why there is none.
+pub(crate) type Taken = Result<Arc<Seat>, Option<Error>>;
+
+impl Seat {
+    /// Lets others finish at once what is left.
+    pub(crate) async fn leave(&self) {
+        self.has_left.store(true, Ordering::Relaxed);
+        let _ = self.client.with_timeout(LEAVE_MAX).delete(&self.live, None).await;
+    }
+
+    /// Whether it can still record commits, as far as the ensemble answers.
+    pub(crate) async fn is_live(&self) -> bool {
+        let _ = self.client.sync(&self.live).await;
+        matches!(self.client.exists(&self.live).await, Ok(Some(_)))
+    }
+
+    /// Waits until the session is over, or an operator has deleted the node.
+    async fn lost(&self) {
+        loop {
+            match self.client.exists_watched(&self.live).await {
+                Ok((Some(_), mut watch)) => drop(watch.next().await),
+                Ok((None, _)) if self.has_left.load(Ordering::Relaxed) => {
+                    return std::future::pending().await;
+                }
+                Ok((None, _)) => return,
+                Err(error) if error.is_final() => return,
+                Err(_) => tokio::time::sleep(PAUSE.0).await,
+            }
+        }
+    }
+
+    async fn take(ledger: &Ledger, builder: &Builder, label: &str) -> Result<Seat, Error> {
+        let client = builder.clone().connect().await?;
+        let root = &ledger.root;
+        client.create_all(root.rsplit_once('/').map_or("", |(parent, _)| parent)).await?;
+        let no_entropy = |error: getrandom::Error| Refusal::NoEntropy(error.to_string());
+        make(&client, root, &Domain::draw().map_err(no_entropy)?.to_string()).await?;
+        for parent in ["live", "log", "outcomes", "reports", "fence"] {
+            make(&client, &format!("{root}/{parent}"), "").await?;
+        }
+        let (domain, _) = client.get(root).await?;
+        let domain = std::str::from_utf8(&domain).ok().and_then(Domain::parse);
+        let why = "its data is no domain of transactions: use a path of their own";
+        let domain = domain.ok_or_else(|| unfit(root.clone(), why))?;
+        let live = format!("{root}/live/c-");
+        let made = client.create(&live, label.to_owned()).mode(Mode::EphemeralSequential).await?;
+        let live = made.path;
+        let epoch = live.rsplit('/').next().and_then(epoch_of);
+        let epoch = epoch.ok_or_else(|| unfit(live.clone(), "its name has no number"))?;
+        make(&client, &format!("{root}/log/{epoch}"), "").await?;
+        let first = getrandom::u64().map_err(no_entropy)? % FIRST_MAX / ROUND * ROUND + 1;
+        if ledger.retention.is_on() {
+            let header = Header::new(first, ledger.retention);
+            make(&client, &ledger.outcomes_path(epoch), &header.to_string()).await?;
+        }
+        ledger.note_seat(domain, epoch);
+        let (next, has_left) = (AtomicU64::new(first), AtomicBool::new(false));
+        Ok(Seat { client, epoch, domain, live, first, next, has_left })
+    }
+}
+
+/// Takes a seat, and another one whenever the last one is lost.
+pub(crate) async fn keep(
+    ledger: Weak<Ledger>,
+    builder: Builder,
+    label: String,
+    seats: watch::Sender<Taken>,
+) {
+    let mut pause = PAUSE.0;
+    while let Some(this) = ledger.upgrade() {
+        let taken = Seat::take(&this, &builder, &label).await.map(Arc::new);
+        drop(this);
+        match taken {
+            Ok(seat) => {
+                pause = PAUSE.0;
+                let _ = seats.send_replace(Ok(Arc::clone(&seat)));
+                tokio::select! {
+                    () = seat.lost() => {}
+                    () = seats.closed() => return,
+                }
+                tracing::warn!(epoch = seat.epoch, "the registration in the ensemble is lost");
+                let _ = seats.send_replace(Err(None));
+                if !seat.client.status().state.is_final() {
+                    // A recursive delete may still be running, and would fail at a new node.
+                    tokio::time::sleep(AFTER_DELETE).await;
+                }
+            }
+            Err(error) => {
+                tracing::warn!(%error, "cannot register in the ensemble");
+                let _ = seats.send_replace(Err(Some(error)));
+                tokio::time::sleep(pause).await;
+                pause = (pause * 2).min(PAUSE.1);
+            }
+        }
+    }
+}
+
+/// The first and the longest pause before the next try to reach the ensemble.
+const PAUSE: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(5));
+const AFTER_DELETE: Duration = Duration::from_secs(2);
+const LEAVE_MAX: Duration = Duration::from_secs(2);
+const FIRST_MAX: u64 = 1_000_000_000_000_000;
+/// The first number ends in 001, so that people see where the count is.
+const ROUND: u64 = 1_000;

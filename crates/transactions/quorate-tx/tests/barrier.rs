@@ -1,0 +1,57 @@
+//! The barrier for services, in both kinds of database.
+
+use crate::house::House;
+use mysql_async::prelude::Queryable;
+use mysql_async::{Conn, TxOpts};
+use quorate_tx::barrier::Verdict::{Refuse, Run, Skip};
+use quorate_tx::barrier::{Barrier, MYSQL_TABLE, POSTGRES_TABLE, Verdict};
+
+/// Calls in their order: the step, the action, and what the service must do.
+const CALLS: [(&str, &str, Verdict); 11] = [
+    ("a", "try", Run),
+    ("a", "try", Skip),
+    ("a", "confirm", Run),
+    ("a", "confirm", Skip),
+    ("A", "try", Run),
+    ("A", "cancel", Run),
+    ("A", "cancel", Skip),
+    ("A", "try", Refuse),
+    ("b", "cancel", Skip),
+    ("b", "cancel", Skip),
+    ("b", "try", Refuse),
+];
+
+pub(crate) async fn in_mysql(house: &House) {
+    let mut conn = Conn::from_url(house.mariadb.parameters("shop")).await.unwrap();
+    conn.query_drop(MYSQL_TABLE).await.unwrap();
+    for (step, action, verdict) in CALLS {
+        let mut transaction = conn.start_transaction(TxOpts::default()).await.unwrap();
+        let barrier = Barrier::new("1-2", step, action).unwrap();
+        assert_eq!(barrier.mysql(&mut transaction).await.unwrap(), verdict, "{step} {action}");
+        transaction.commit().await.unwrap();
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs databases"]
+async fn the_barrier_handles_repeated_missing_and_late_calls() {
+    let house = House::open();
+    in_mysql(&house).await;
+    let parameters = house.postgres.parameters("postgres");
+    let (mut client, connection) =
+        tokio_postgres::connect(&parameters, tokio_postgres::NoTls).await.unwrap();
+    tokio::spawn(connection);
+    client.batch_execute(POSTGRES_TABLE).await.unwrap();
+    for (step, action, verdict) in CALLS {
+        let transaction = client.transaction().await.unwrap();
+        let barrier = Barrier::new("1-2", step, action).unwrap();
+        assert_eq!(barrier.postgres(&transaction).await.unwrap(), verdict, "{step} {action}");
+        transaction.commit().await.unwrap();
+    }
+}
+
+#[test]
+fn headers_that_are_no_names_make_no_barrier() {
+    assert_eq!(Barrier::new("1-2", "a'; DROP TABLE accounts; --", "try"), None);
+    assert_eq!(Barrier::new("1-2", "a", "undo"), None);
+}

@@ -1,0 +1,135 @@
+//! Pools, poolers, and which server a connection reaches.
+
+use crate::house::{House, TIME, free_port, transfer};
+use databases::{Bouncer, Kind, Server};
+use mysql_async::Conn;
+use mysql_async::prelude::Queryable;
+use quorate_tx::{BranchName, Committed, Coordinator, Found, MariaDb, Outcome, Postgres, Resource};
+use std::time::Duration;
+use tokio::task::JoinSet;
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs databases"]
+async fn many_commits_at_once_share_few_connections() {
+    let house = House::open();
+    house.postgres.run("CREATE ROLE app LOGIN SUPERUSER").unwrap();
+    let parameters = house.postgres.parameters("postgres").replace("user=postgres", "user=app");
+    let (bank, mut tasks) = (Postgres::new("bank", &parameters).unwrap(), JoinSet::new());
+    for _ in 0..120 {
+        let bank = bank.clone();
+        tasks.spawn(async move { bank.prepared().await.unwrap() });
+    }
+    tasks.join_all().await;
+    let open = house.postgres.run("SELECT count(*) FROM pg_stat_activity WHERE usename = 'app'");
+    assert!((1..=10).contains(&open.unwrap().parse::<u32>().unwrap()));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs databases"]
+async fn dead_connections_abort_no_transaction() {
+    let house = House::open();
+    let coordinator = house.setup().start().await.unwrap();
+    let mut killer = Conn::from_url(house.mariadb.parameters("mysql")).await.unwrap();
+    for _ in 0..3 {
+        let moved = transfer(&house, &coordinator, 10).await.unwrap();
+        assert_eq!(moved.commit().await, Ok(Committed::Everywhere));
+        let sql = "SELECT id FROM information_schema.processlist WHERE db = 'shop'";
+        for id in killer.query::<u64, _>(sql).await.unwrap() {
+            killer.query_drop(format!("KILL {id}")).await.unwrap();
+        }
+        let others = "FROM pg_stat_activity WHERE backend_type = 'client backend' AND pid <> pg_backend_pid()";
+        house.postgres.run(&format!("SELECT pg_terminate_backend(pid) {others}")).unwrap();
+    }
+    assert_eq!(house.balances(1), (70, 130));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs databases"]
+async fn pgbouncer_in_transaction_mode_works() {
+    let (mut house, port) = (House::open(), free_port());
+    let _bouncer = Bouncer::start(&house.postgres, port).unwrap();
+    let parameters = format!("host=127.0.0.1 port={port} user=postgres dbname=postgres");
+    let pooled = || Postgres::new("bank", &parameters).unwrap();
+    house.bank = pooled();
+    let coordinator = house.setup().start().await.unwrap();
+    // This gives the pooler two connections, which it then uses in turn.
+    let mut both = coordinator.begin(TIME).await.unwrap();
+    both.on(&house.bank).await.unwrap();
+    both.branch(&house.bank, "other").await.unwrap();
+    both.roll_back().await;
+    for round in 0..6 {
+        if round == 3 {
+            house.bank = pooled();
+        }
+        let moved = transfer(&house, &coordinator, 10).await.unwrap();
+        assert_eq!(moved.commit().await, Ok(Committed::Everywhere));
+    }
+    assert_eq!(house.balances(1), (40, 160));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs databases"]
+async fn the_idle_limit_holds_after_a_rollback() {
+    let house = House::open();
+    let coordinator = house.setup().start().await.unwrap();
+    for _ in 0..2 {
+        let mut transaction = coordinator.begin(Duration::from_millis(20_900)).await.unwrap();
+        let bank = transaction.on(&house.bank).await.unwrap();
+        let limit = bank.query_one("SHOW idle_in_transaction_session_timeout", &[]).await.unwrap();
+        assert_ne!(limit.get::<_, &str>(0), "0");
+        transaction.roll_back().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs databases"]
+async fn one_database_has_two_branches() {
+    let house = House::open();
+    let coordinator = house.setup().start().await.unwrap();
+    let mut transaction = transfer(&house, &coordinator, 10).await.unwrap();
+    let sql = "UPDATE accounts SET balance = 7 WHERE id = 2";
+    transaction.branch(&house.bank, "audit").await.unwrap().batch_execute(sql).await.unwrap();
+    let shop = transaction.branch(&house.shop, "audit").await.unwrap();
+    let seen = shop.query_first("SELECT balance FROM accounts WHERE id = 1").await.unwrap();
+    assert_eq!(seen, Some(100), "it does not see the first branch's work");
+    shop.query_drop(sql).await.unwrap();
+    assert_eq!(transaction.commit().await, Ok(Committed::Everywhere));
+    assert_eq!([house.balances(1), house.balances(2)], [(90, 110), (7, 7)]);
+}
+
+/// As when the server runs in a container, and names a socket that is another server's on this host.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs databases"]
+async fn a_connection_by_tcp_does_not_move_to_a_socket() {
+    let other = Server::start(Kind::MariaDb, &[]).unwrap();
+    let (mut wanted, port) = (Server::new(Kind::MariaDb, &[]).unwrap(), free_port());
+    wanted.listen_at(port);
+    wanted.start_again().unwrap();
+    std::fs::remove_file(wanted.socket()).unwrap();
+    std::os::unix::fs::symlink(other.socket(), wanted.socket()).unwrap();
+    let shop = MariaDb::new("shop", &format!("mysql://root@127.0.0.1:{port}/mysql")).unwrap();
+    let ensemble = quorate_test::Server::start().unwrap();
+    let coordinator = Coordinator::at(ensemble.address()).start().await.unwrap();
+    let mut transaction = coordinator.begin(TIME).await.unwrap();
+    let conn = transaction.on(&shop).await.unwrap();
+    assert_eq!(conn.query_first("SELECT @@port").await.unwrap(), Some(port));
+}
+
+/// The previous release put a connection's number into the name, which a restart gives to another one.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs databases"]
+async fn the_connection_in_an_old_name_is_not_killed() {
+    let house = House::open();
+    let mut unrelated = Conn::from_url(house.mariadb.parameters("shop")).await.unwrap();
+    let xid = format!("'quorate/aaaaaaaa/1-1','0.{}',5338232", unrelated.id());
+    let work = "UPDATE shop.accounts SET balance = 0";
+    let detach = "SET STATEMENT pseudo_slave_mode = 1 FOR";
+    house
+        .mariadb
+        .run(&format!("XA START {xid}; {work}; XA END {xid}; {detach} XA PREPARE {xid}"))
+        .unwrap();
+    let name = BranchName::parse("quorate/aaaaaaaa/1-1/0").unwrap();
+    assert_eq!(house.shop.finish(None, &name, Outcome::Commit).await, Ok(Found::Branch));
+    unrelated.ping().await.unwrap();
+    assert_eq!(house.balances(1), (100, 0));
+}

@@ -1,0 +1,113 @@
+//! Which answers of a database let a sweep delete the record of a commit.
+
+use crate::house::{House, TIME, children, free_port, soon, transfer};
+use quorate_client::{Client, Mode};
+use quorate_tx::{Coordinator, Outcome, Owner, Postgres, Resource, parse_id};
+
+/// Leaves what a process leaves that dies after its decision: a record, and a branch in each database.
+async fn decided(house: &House, coordinator: &Coordinator) -> String {
+    let client = Client::connect(house.ensemble.address()).await.unwrap();
+    let live =
+        client.create("/quorate/tx/live/c-", "").mode(Mode::EphemeralSequential).await.unwrap();
+    let epoch: u64 = live.path.rsplit('-').next().unwrap().parse().unwrap();
+    let name = format!("quorate/{}/{epoch}-1", coordinator.domain().await.unwrap());
+    let work = "UPDATE accounts SET balance = 0 WHERE id = 1";
+    house.postgres.run(&format!("BEGIN; {work}; PREPARE TRANSACTION '{name}/0'")).unwrap();
+    let (xid, detach) =
+        (format!("'{name}','1',5338232"), "SET STATEMENT pseudo_slave_mode = 1 FOR");
+    house
+        .mariadb
+        .run(&format!("USE shop; XA START {xid}; {work}; XA END {xid}; {detach} XA PREPARE {xid}"))
+        .unwrap();
+    let receipt = house.postgres.run("SELECT transaction FROM pg_prepared_xacts").unwrap();
+    let (bank, shop) = (house.bank.identity().await.unwrap(), house.shop.identity().await.unwrap());
+    client.create_all(&format!("/quorate/tx/log/{epoch}")).await.unwrap();
+    let record = format!("commit\n0 bank {bank} {receipt}\n1 shop {shop}");
+    client.create(&format!("/quorate/tx/log/{epoch}/1"), record).await.unwrap();
+    client.close().await;
+    format!("{epoch}-1")
+}
+
+async fn sweep_twice(coordinator: &Coordinator) -> usize {
+    coordinator.sweep().await.unwrap().forgotten + coordinator.sweep().await.unwrap().forgotten
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs databases"]
+async fn a_standby_is_no_evidence_until_it_is_promoted() {
+    let mut house = House::open();
+    let standby = house.postgres.standby(free_port(), &[]).unwrap();
+    let id = decided(&house, &house.setup().start().await.unwrap()).await;
+    let end = house.postgres.run("SELECT pg_current_wal_flush_lsn()").unwrap();
+    let has_it = format!("SELECT pg_last_wal_replay_lsn() >= '{end}'");
+    soon("the standby has it", async || standby.run(&has_it).unwrap() == "t").await;
+    house.postgres.kill().unwrap();
+    let (first, second) = (house.postgres.port(), standby.port());
+    // A name or a proxy can lead to the standby, too.
+    for hosts in [format!("127.0.0.1:{second}"), format!("127.0.0.1:{first},127.0.0.1:{second}")] {
+        house.bank =
+            Postgres::new("bank", &format!("postgres://postgres@{hosts}/postgres")).unwrap();
+        let coordinator = house.setup().start().await.unwrap();
+        assert_eq!(sweep_twice(&coordinator).await, 0);
+        let failures = coordinator.survey().await.unwrap().failures;
+        assert!(failures.iter().any(|text| text.starts_with(&id)), "{failures:?}");
+    }
+    standby.promote().unwrap();
+    house.postgres = standby;
+    assert_eq!(sweep_twice(&house.setup().start().await.unwrap()).await, 1);
+    assert_eq!(house.balances(1), (0, 0));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs databases"]
+async fn a_read_only_mariadb_is_no_evidence() {
+    let house = House::open();
+    let coordinator = house.setup().start().await.unwrap();
+    decided(&house, &coordinator).await;
+    house.mariadb.run("SET GLOBAL read_only = 1").unwrap();
+    assert_eq!((sweep_twice(&coordinator).await, house.balances(1)), (0, (0, 100)));
+    house.mariadb.run("SET GLOBAL read_only = 0").unwrap();
+    assert_eq!((sweep_twice(&coordinator).await, house.balances(1)), (1, (0, 0)));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs databases"]
+async fn a_sweep_reports_a_rollback_by_hand() {
+    let house = House::open();
+    let coordinator = house.setup().start().await.unwrap();
+    let id = decided(&house, &coordinator).await;
+    let name = house.postgres.run("SELECT gid FROM pg_prepared_xacts").unwrap();
+    house.postgres.run(&format!("ROLLBACK PREPARED '{name}'")).unwrap();
+    assert_eq!(sweep_twice(&coordinator).await, 1);
+    assert!(coordinator.survey().await.unwrap().reports[&id].contains("the other way"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs databases"]
+async fn a_branch_whose_commit_the_database_has_lost_is_committed_again() {
+    let house = House::open();
+    let coordinator = house.setup().start().await.unwrap();
+    let moved = transfer(&house, &coordinator, 10).await.unwrap();
+    let name = format!("quorate/{}/{}/0", coordinator.domain().await.unwrap(), moved.id());
+    moved.commit().await.unwrap();
+    soon("the record goes", async || children(&house, "/quorate/tx/log/0").await.is_empty()).await;
+    let work = "UPDATE accounts SET balance = 0 WHERE id = 2";
+    house.postgres.run(&format!("BEGIN; {work}; PREPARE TRANSACTION '{name}'")).unwrap();
+    assert_eq!(coordinator.sweep().await.unwrap().committed, 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs databases"]
+async fn branches_from_before_a_reset_are_listed_and_can_be_resolved() {
+    let house = House::open();
+    let before = house.setup().start().await.unwrap();
+    let (id, domain) = (decided(&house, &before).await, before.domain().await.unwrap());
+    before.close(TIME).await;
+    let after = house.setup().root("/fresh").start().await.unwrap();
+    after.sweep().await.unwrap();
+    let branches = after.survey().await.unwrap().branches;
+    let shown: Vec<_> = branches.into_iter().map(|one| (one.transaction, one.owner)).collect();
+    assert_eq!(shown, vec![(format!("{domain}/{id}"), Owner::Unknown); 2]);
+    assert_eq!(after.finish_branches(domain, parse_id(&id).unwrap(), Outcome::Commit).await, Ok(2));
+    assert_eq!(house.balances(1), (0, 0));
+}

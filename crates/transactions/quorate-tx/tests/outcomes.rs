@@ -1,0 +1,137 @@
+//! What any process can learn of a transaction afterwards.
+
+use crate::house::{TIME, soon};
+use crate::witness::Witness;
+use quorate_client::Client;
+use quorate_test::Server;
+use quorate_tx::{Coordinator, Error, Id, Setup, Status, parse_id};
+use std::time::Duration;
+
+fn setup(ensemble: &Server) -> Setup {
+    Coordinator::at(ensemble.address()).sweep_every(None).record_every_outcome()
+}
+
+async fn ended(coordinator: &Coordinator, commits: bool) -> Id {
+    let mut transaction = coordinator.begin(TIME).await.unwrap();
+    *transaction.on(&Witness::default()).await.unwrap() = if commits { 1 } else { -1 };
+    let id = parse_id(&transaction.id()).unwrap();
+    assert_eq!(transaction.commit().await.is_ok(), commits);
+    id
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn outcomes_outlive_their_process() {
+    let ensemble = Server::start().unwrap();
+    let (first, second) = (
+        setup(&ensemble).label("first").start().await.unwrap(),
+        setup(&ensemble).start().await.unwrap(),
+    );
+    let open = first.begin(TIME).await.unwrap();
+    let ids =
+        [ended(&first, true).await, ended(&first, false).await, parse_id(&open.id()).unwrap()];
+    let never = Id { number: 7, ..ids[0] };
+    let all = async || {
+        let mut all = Vec::new();
+        for id in ids.into_iter().chain([never]) {
+            all.push(second.status(id).await.unwrap());
+        }
+        all
+    };
+    first.flush().await;
+    let in_progress = Status::InProgress("first".to_owned());
+    assert_eq!(all().await, [Status::Committed, Status::Aborted, in_progress, Status::NotKnown]);
+    first.close(Duration::ZERO).await;
+    second.sweep().await.unwrap();
+    assert_eq!(
+        all().await,
+        [Status::Committed, Status::Aborted, Status::Aborted, Status::NotKnown]
+    );
+    assert!(matches!(open.commit().await, Err(Error::Aborted(_))));
+}
+
+/// The ensemble has the record, and its answer never arrives. Another process commits and forgets.
+#[tokio::test(flavor = "multi_thread")]
+async fn an_unknown_outcome_becomes_known() {
+    let ensemble = Server::start().unwrap();
+    let (coordinator, witness) = (setup(&ensemble).start().await.unwrap(), Witness::default());
+    ended(&coordinator, true).await;
+    coordinator.flush().await;
+    let mut transaction = coordinator.begin(Duration::from_millis(500)).await.unwrap();
+    *transaction.on(&witness).await.unwrap() = 5;
+    ensemble.network().hold_answers(true);
+    let Err(Error::Unknown { id }) = transaction.commit().await else { panic!("it is known") };
+    ensemble.network().refuse(true);
+    ensemble.network().cut();
+    ensemble.network().hold_answers(false);
+    ensemble.skip(10 * TIME).unwrap();
+    ensemble.network().refuse(false);
+    let other = setup(&ensemble).database(&witness).start().await.unwrap();
+    let status = async || {
+        other.sweep().await.unwrap();
+        other.status(parse_id(&id).unwrap()).await.unwrap()
+    };
+    soon("it is final", async || matches!(status().await, Status::Committed | Status::Aborted))
+        .await;
+    coordinator.settled(&id).await;
+    assert_eq!((status().await, *witness.total.lock().unwrap()), (Status::Committed, 5));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn outcomes_expire_and_then_read_as_not_known() {
+    let ensemble = Server::start().unwrap();
+    let brief = || {
+        setup(&ensemble)
+            .keep_outcomes(Duration::from_millis(200))
+            .sweep_every(Some(Duration::from_millis(50)))
+    };
+    let coordinator = brief().start().await.unwrap();
+    let oldest = ended(&coordinator, true).await;
+    // These fill the rest of its block.
+    for _ in 0..4_096 {
+        drop(coordinator.begin(TIME).await.unwrap());
+    }
+    let newest = ended(&coordinator, true).await;
+    let (other, client) =
+        (brief().start().await.unwrap(), Client::connect(ensemble.address()).await.unwrap());
+    let expires = async |id| {
+        let is_gone = async || {
+            let status = other.status(id).await.unwrap();
+            assert_ne!(status, Status::Aborted);
+            status == Status::NotKnown
+        };
+        soon("it expires", is_gone).await;
+    };
+    expires(oldest).await;
+    coordinator.flush().await;
+    assert_eq!(other.status(newest).await, Ok(Status::Committed));
+    coordinator.close(TIME).await;
+    expires(newest).await;
+    soon("its nodes go", async || client.children("/quorate/tx/outcomes").await.unwrap() == ["1"])
+        .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn ids_do_not_repeat_after_the_root_is_deleted() {
+    let ensemble = Server::start().unwrap();
+    let coordinator = setup(&ensemble).start().await.unwrap();
+    let (before, domain) = (ended(&coordinator, true).await, coordinator.domain().await.unwrap());
+    coordinator.flush().await;
+    let client = Client::connect(ensemble.address()).await.unwrap();
+    let (mut paths, mut all) = (vec!["/quorate/tx".to_owned()], quorate_client::Transaction::new());
+    let mut at = 0;
+    while let Some(path) = paths.get(at).cloned() {
+        paths.extend(
+            client.children(&path).await.unwrap().iter().map(|name| format!("{path}/{name}")),
+        );
+        at += 1;
+    }
+    for path in paths.iter().rev() {
+        all = all.delete(path, None);
+    }
+    client.multi(all).await.unwrap();
+    soon("it registers again", async || coordinator.domain().await.unwrap() != domain).await;
+    let after = ended(&coordinator, true).await;
+    assert!(after.epoch == before.epoch && after.number != before.number, "{before:?} {after:?}");
+    coordinator.close(TIME).await;
+    assert_eq!(setup(&ensemble).start().await.unwrap().status(before).await, Ok(Status::NotKnown));
+}

@@ -1,0 +1,237 @@
+//! Sends confirms and cancels, and lets operators see, retry and give up those that fail.
+
+use crate::calls::{Calls, unclear};
+use crate::step::{Objection, Step, Trouble};
+use quorate_client::{Client, Error, if_there};
+use quorate_tx::{BranchName, Failure, Found, Id, Outcome, show_id};
+use serde::Serialize;
+use std::collections::{BTreeSet, VecDeque};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant, SystemTime};
+
+/// The nodes whose steps this process is calling.
+#[derive(Debug, Default)]
+pub(crate) struct Deliveries(Mutex<BTreeSet<String>>);
+
+impl Deliveries {
+    fn lock(&self) -> MutexGuard<'_, BTreeSet<String>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// A step whose confirm or cancel has failed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct StuckStep {
+    /// Its transaction.
+    pub transaction: String,
+    /// Its name.
+    pub step: String,
+    /// `confirm` or `cancel`.
+    pub action: String,
+    /// How many calls have failed.
+    pub attempts: u32,
+    /// Why the last one did.
+    pub error: String,
+    /// The time since the first failure.
+    pub age_seconds: u64,
+    /// Whether it has used up its retries.
+    pub suspended: bool,
+}
+
+/// What an operator does with a stuck step.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Remedy {
+    /// Calls it again, with all of its retries.
+    Retry,
+    /// Never calls it again, and goes on with the next step.
+    GiveUp,
+}
+
+/// The steps that are left, with the version of their node.
+struct List {
+    node: String,
+    steps: VecDeque<Step>,
+    version: i32,
+}
+
+impl Calls {
+    /// Sends the outcome in a task of its own, because a call may take longer than the caller waits.
+    pub(crate) async fn deliver(
+        &self,
+        branch: &BranchName,
+        outcome: Outcome,
+    ) -> Result<Found, Failure> {
+        let in_flight = || Failure::Unclear("a service has not answered yet".to_owned());
+        let (calls, node, id) = (self.clone(), self.node(branch), branch.id);
+        if !self.shared.deliveries.lock().insert(node.clone()) {
+            return Err(in_flight());
+        }
+        let task = tokio::spawn(async move {
+            let result = calls.send_all(id, &node, outcome).await;
+            calls.shared.deliveries.lock().remove(&node);
+            result
+        });
+        let result = tokio::time::timeout(WAIT_MAX, task).await;
+        result.ok().and_then(Result::ok).unwrap_or_else(|| Err(in_flight()))
+    }
+
+    /// Confirms the steps in their order, or cancels them in the opposite one.
+    async fn send_all(&self, id: Id, node: &str, outcome: Outcome) -> Result<Found, Failure> {
+        let client = self.client().await.map_err(unclear)?;
+        let Some(mut list) = List::read(&client, node).await.map_err(unclear)? else {
+            return Ok(Found::Nothing);
+        };
+        let (commits, mut saved) = (outcome == Outcome::Commit, Instant::now());
+        while let Some(step) = if commits { list.steps.front_mut() } else { list.steps.back_mut() }
+        {
+            let before = step.failure.clone();
+            if let Err(failure) = self.send(id, step, outcome).await {
+                if step.failure != before {
+                    list.save(&client).await.map_err(unclear)?;
+                }
+                return Err(failure);
+            }
+            drop(if commits { list.steps.pop_front() } else { list.steps.pop_back() });
+            if saved.elapsed() > SAVE_EVERY && !list.steps.is_empty() {
+                list.save(&client).await.map_err(unclear)?;
+                saved = Instant::now();
+            }
+        }
+        if_there(client.delete(node, None).await).map_err(unclear)?;
+        Ok(Found::Branch)
+    }
+
+    /// Calls one step if its turn has come, and notes a failure in it.
+    async fn send(&self, id: Id, step: &mut Step, outcome: Outcome) -> Result<(), Failure> {
+        let (action, request) = match outcome {
+            Outcome::Commit => ("confirm", &step.confirm),
+            Outcome::Abort => ("cancel", &step.cancel),
+        };
+        let Some(request) = request else { return Ok(()) };
+        let fail = |why: &str| Failure::Unclear(format!("{} does not {action}: {why}", step.name));
+        if let Some(trouble) = step.failure.as_ref().filter(|trouble| trouble.attempts > 0) {
+            // The other server's clock may be ahead.
+            let waited = Duration::from_millis(now_ms().abs_diff(trouble.last_ms));
+            if step.is_suspended() || step.retry_interval().is_some_and(|pause| waited < pause) {
+                return Err(fail(&trouble.error));
+            }
+        }
+        let (error, calls) = match self.call(id, step, (action, request), step.timeout()).await {
+            Ok(tried) => match tried.error() {
+                Some(error) => (error, 1),
+                None => return Ok(()),
+            },
+            // Another server may be allowed to, and its failures say more.
+            Err(Objection::Forbidden(why) | Objection::Invalid(why)) if step.failure.is_some() => {
+                return Err(fail(&why));
+            }
+            Err(Objection::Forbidden(why) | Objection::Invalid(why)) => (why, 0),
+        };
+        let error: String = error.chars().take(ERROR_MAX).collect();
+        let (failure, last_ms) = (fail(&error), now_ms());
+        let (attempts, first_ms) =
+            step.failure.as_ref().map_or((0, last_ms), |it| (it.attempts, it.first_ms));
+        if attempts == 0 {
+            tracing::warn!(transaction = show_id(id), %failure, "a step is stuck");
+        }
+        let (action, attempts) = (action.to_owned(), attempts.saturating_add(calls));
+        step.failure = Some(Trouble { action, attempts, error, first_ms, last_ms });
+        Err(failure)
+    }
+
+    /// The steps of all servers whose confirm or cancel has failed.
+    ///
+    /// # Errors
+    /// If the ensemble cannot be asked, or a list of steps cannot be read.
+    pub async fn stuck(&self) -> Result<Vec<StuckStep>, quorate_tx::Error> {
+        let (client, mut stuck) = (self.client().await?, Vec::new());
+        for branch in self.branches().await? {
+            let Some(list) = List::read(&client, &self.node(&branch)).await? else { continue };
+            stuck.extend(list.steps.into_iter().filter_map(|step| {
+                let suspended = step.is_suspended();
+                let Trouble { action, attempts, error, first_ms, .. } = step.failure?;
+                let (transaction, age_seconds) =
+                    (show_id(branch.id), now_ms().saturating_sub(first_ms) / 1_000);
+                Some(StuckStep {
+                    transaction,
+                    step: step.name,
+                    action,
+                    attempts,
+                    error,
+                    age_seconds,
+                    suspended,
+                })
+            }));
+        }
+        Ok(stuck)
+    }
+
+    /// Changes a stuck step in the ensemble; the server that finishes its transaction does the rest.
+    /// Returns whether there is such a step.
+    ///
+    /// # Errors
+    /// If the ensemble cannot be used.
+    pub async fn remedy(
+        &self,
+        id: Id,
+        name: &str,
+        remedy: Remedy,
+    ) -> Result<bool, quorate_tx::Error> {
+        let client = self.client().await?;
+        let branches = self.branches().await?;
+        let Some(branch) = branches.iter().find(|branch| branch.id == id) else { return Ok(false) };
+        loop {
+            let Some(mut list) = List::read(&client, &self.node(branch)).await? else {
+                return Ok(false);
+            };
+            let is_it = |step: &Step| step.name == name && step.failure.is_some();
+            let Some(at) = list.steps.iter().position(is_it) else { return Ok(false) };
+            match remedy {
+                Remedy::Retry => list.steps[at].failure.iter_mut().for_each(|it| it.attempts = 0),
+                Remedy::GiveUp => drop(list.steps.remove(at)),
+            }
+            match list.save(&client).await {
+                Ok(()) => break,
+                Err(Error::BadVersion | Error::NoNode) => {}
+                Err(error) => return Err(error.into()),
+            }
+        }
+        tracing::warn!(
+            transaction = show_id(id),
+            step = name,
+            ?remedy,
+            "an operator changed a stuck step"
+        );
+        Ok(true)
+    }
+}
+
+impl List {
+    async fn read(client: &Client, node: &str) -> Result<Option<List>, Error> {
+        let Some((data, stat)) = if_there(client.get(node).await)? else { return Ok(None) };
+        let steps = serde_json::from_slice(&data).map_err(|error| Error::Unfit {
+            path: node.to_owned(),
+            why: format!("it is no list of steps: {error}"),
+        })?;
+        Ok(Some(List { node: node.to_owned(), steps, version: stat.version }))
+    }
+
+    /// Fails if an operator or another server has changed the list.
+    async fn save(&mut self, client: &Client) -> Result<(), Error> {
+        let text = serde_json::to_vec(&self.steps).expect("a step is plain data");
+        self.version = client.set(&self.node, text, Some(self.version)).await?.version;
+        Ok(())
+    }
+}
+
+fn now_ms() -> u64 {
+    let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+    u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
+}
+
+/// How long a commit or a sweep waits for the services of one transaction.
+const WAIT_MAX: Duration = Duration::from_secs(5);
+/// After a crash, the calls of this much time are repeated.
+const SAVE_EVERY: Duration = Duration::from_secs(1);
+/// Characters of an error that the ensemble keeps.
+const ERROR_MAX: usize = 300;

@@ -1,0 +1,89 @@
+"""Requests to the servers of `quorate tx serve`, over connections that each thread keeps open."""
+
+from __future__ import annotations
+
+import dataclasses
+import http.client
+import json
+import os
+import ssl
+import threading
+import urllib.parse
+
+
+@dataclasses.dataclass(frozen=True)
+class Answer:
+    """A status, or 0 if the server did not answer, and the fields of the body."""
+
+    status: int
+    fields: dict[str, object]
+
+    def text(self, name: str) -> str:
+        return str(self.fields.get(name, ""))
+
+    def statements(self, name: str) -> list[str]:
+        value = self.fields[name]
+        return [str(one) for one in value] if isinstance(value, list) else []
+
+    @property
+    def is_transient(self) -> bool:
+        """Whether the same request may succeed later, or at another server."""
+        return self.status in (0, 421, 429, 500, 502, 503, 504) and "step" not in self.fields
+
+
+class _Connections(threading.local):
+    def __init__(self) -> None:
+        self.by_server: dict[tuple[int, str], http.client.HTTPConnection] = {}
+
+
+class Api:
+    """Sends requests, each of which may safely arrive twice."""
+
+    def __init__(self, token: str | None, context: ssl.SSLContext | None) -> None:
+        self._headers = {"Content-Type": "application/json"}
+        if token is not None:
+            self._headers["Authorization"] = f"Bearer {token.strip()}"
+        self._context = context
+        self._connections = _Connections()
+
+    def ask(self, server: str, path: str, body: str | None, timeout: float) -> Answer:
+        """POSTs a body, or GETs."""
+        url = urllib.parse.urlsplit(server)
+        # A forked process must not share its parent's sockets.
+        key = (os.getpid(), server)
+        while True:
+            idle = self._connections.by_server.pop(key, None)
+            connection = idle or self._connection(url, timeout)
+            try:
+                if connection.sock is None:
+                    connection.connect()
+                connection.sock.settimeout(timeout)
+                target = f"{url.path.rstrip('/')}/v1/transactions{path}"
+                connection.request("GET" if body is None else "POST", target, body and body.encode(), self._headers)
+                response = connection.getresponse()
+                data = response.read()
+            except (OSError, http.client.HTTPException) as error:
+                connection.close()
+                # The server closes connections that were idle for long.
+                if idle is None or not isinstance(error, (ConnectionError, ssl.SSLEOFError)):
+                    return Answer(0, {"error": f"{server}: {error}"})
+            else:
+                self._connections.by_server[key] = connection
+                return Answer(response.status, _fields(data))
+
+    def _connection(self, url: urllib.parse.SplitResult, timeout: float) -> http.client.HTTPConnection:
+        timeout = min(timeout, _CONNECT_MAX)
+        if url.scheme == "https":
+            return http.client.HTTPSConnection(url.netloc, timeout=timeout, context=self._context)
+        return http.client.HTTPConnection(url.netloc, timeout=timeout)
+
+
+def _fields(data: bytes) -> dict[str, object]:
+    try:
+        fields = json.loads(data)
+    except ValueError:
+        fields = None
+    return fields if isinstance(fields, dict) else {"error": data[:500].decode(errors="replace").strip()}
+
+
+_CONNECT_MAX = 3.0
