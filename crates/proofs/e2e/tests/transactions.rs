@@ -139,6 +139,11 @@ fn the_list_claims_no_more_than_it_has_seen() -> Result<()> {
     }
     ensure!(setting.postgres.run("SELECT min(balance) FROM accounts")? == "100");
 
+    for (how, error) in [("commit", "neither the ensemble nor"), ("seen", "has no report")] {
+        let (succeeds, text) = server.tool(&["resolve", "99-2", how])?;
+        ensure!(!succeeds && text.contains(error), "{text}");
+    }
+
     setting.shop.kill()?;
     lists(&server, false, "not checked: shop")?;
     setting.shop.start_again()?;

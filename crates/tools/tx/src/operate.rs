@@ -2,7 +2,7 @@
 
 use crate::{How, show};
 use anyhow::{Context, Result, bail, ensure};
-use quorate_tx::{Coordinator, Domain, Error, Id, Outcome, Status, parse_id};
+use quorate_tx::{Coordinator, Domain, Error, Id, Outcome, Status, parse_id, show_id};
 use std::time::Duration;
 use tx_service::{Calls, Doubts, Remedy, outcome_name};
 
@@ -81,6 +81,14 @@ impl Tool {
                 bail!("a transaction of another domain can only be committed or aborted")
             }
             (None, How::Commit | How::Abort) => {
+                if coordinator.status(id).await? == Status::NotKnown {
+                    let mut branches = coordinator.survey().await?.branches.into_iter();
+                    let is_prepared = branches.any(|branch| branch.transaction == show_id(id));
+                    ensure!(
+                        is_prepared,
+                        "neither the ensemble nor a database that answers knows {name}"
+                    );
+                }
                 let outcome = coordinator.resolve(id, how.outcome()).await?;
                 println!("{name}: {}", outcome_name(outcome));
                 ensure!(outcome == how.outcome(), "it was decided already, and cannot be changed");
@@ -90,7 +98,14 @@ impl Tool {
                 ensure!(is_finished, "{name} is no committed and finished transaction");
                 self.finish(own, id, how).await?;
             }
-            (None, How::Seen) => coordinator.forget_report(name).await.context("its report")?,
+            (None, How::Seen) => {
+                let forgotten = coordinator.forget_report(name).await;
+                ensure!(
+                    forgotten != Err(Error::Ensemble(quorate_client::Error::NoNode)),
+                    "{name} has no report"
+                );
+                forgotten?;
+            }
             (None, How::Forget) => {
                 ensure!(coordinator.forget_record(name).await?, "{name} has no record")
             }
