@@ -158,10 +158,26 @@ impl MariaDb {
         // The lock is read after the list: it was taken before the branch was prepared.
         let sql = format!("{LIST}; SELECT IS_USED_LOCK('{branch}')");
         let rows = self.pool.query(&sql).await?;
-        let names = listing(&rows)?.branches.into_iter();
+        let names = self.read_list(&rows)?.branches.into_iter();
         let name = names.filter_map(|one| BranchName::parse(&one.name)).find(|n| n.is_same(branch));
         let is_locked = rows.last().is_some_and(|row| row.iter().any(|holder| !holder.is_empty()));
         Ok(name.map(|name| (name, is_locked)))
+    }
+
+    /// Reads the answer to [`LIST`].
+    fn read_list(&self, rows: &Rows) -> Result<Listing, Failure> {
+        if !["0", "OFF"].contains(&variable(rows, "read_only")) {
+            return Err(self.pool.not_primary("read-only"));
+        }
+        let branches = rows.iter().filter_map(|row| {
+            let [format, length, _, data] = &row[..] else { return None };
+            let (transaction, part) =
+                data.split_at_checked(length.parse().ok()?).unwrap_or((data, ""));
+            // The XID of other software keeps its format number, so that it is not taken for ours.
+            let prefix = if format == FORMAT { String::new() } else { format!("{format}:") };
+            Some(Prepared { name: format!("{prefix}{transaction}/{part}"), age: None })
+        });
+        Ok(Listing { identity: first(rows).to_owned(), branches: branches.collect() })
     }
 
     /// Finishes a branch that this process has no connection for.
@@ -323,7 +339,7 @@ impl Resource for MariaDb {
     }
 
     async fn listing(&self) -> Result<Listing, Failure> {
-        listing(&self.pool.query(LIST).await?)
+        self.read_list(&self.pool.query(LIST).await?)
     }
 
     async fn find(&self, branch: &BranchName) -> Result<Option<String>, Failure> {
@@ -387,22 +403,6 @@ fn found(answer: Result<Rows, Fault>) -> Result<Found, Failure> {
         Err(fault) if fault.code == ROLLED_BACK => Ok(Found::Branch),
         Err(fault) => Err(fault.failure),
     }
-}
-
-/// Reads the answer to [`LIST`].
-fn listing(rows: &Rows) -> Result<Listing, Failure> {
-    if !["0", "OFF"].contains(&variable(rows, "read_only")) {
-        let text = "it is read-only, and only the primary knows what is prepared";
-        return Err(Failure::Unclear(text.to_owned()));
-    }
-    let branches = rows.iter().filter_map(|row| {
-        let [format, length, _, data] = &row[..] else { return None };
-        let (transaction, part) = data.split_at_checked(length.parse().ok()?).unwrap_or((data, ""));
-        // The XID of other software keeps its format number, so that it is not taken for ours.
-        let prefix = if format == FORMAT { String::new() } else { format!("{format}:") };
-        Some(Prepared { name: format!("{prefix}{transaction}/{part}"), age: None })
-    });
-    Ok(Listing { identity: first(rows).to_owned(), branches: branches.collect() })
 }
 
 fn variable<'a>(rows: &'a Rows, name: &str) -> &'a str {

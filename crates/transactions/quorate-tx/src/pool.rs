@@ -85,6 +85,13 @@ impl<D: Driver> Pool<D> {
         self.take(&self.for_queries).await?.run_last(sql).await
     }
 
+    /// The server that has answered is not the primary. Closes the idle connections, because the
+    /// address may lead to the primary by now.
+    pub(crate) fn not_primary(&self, what: &str) -> Failure {
+        self.idle().clear();
+        Failure::Unclear(format!("it is {what}, and only the primary knows what is prepared"))
+    }
+
     async fn take(self: &Arc<Pool<D>>, permits: &Arc<Semaphore>) -> Result<Lease<D>, Fault> {
         let permit = Arc::clone(permits).acquire_owned().await.ok();
         let (connection, is_reused) = match self.take_idle().await {

@@ -117,7 +117,7 @@ impl Postgres {
             let sql = format!("SELECT txid_status({number}), pg_is_in_recovery()");
             let rows = self.pool.query(&sql).await?;
             if rows.first().and_then(|row| row.get(1)).is_none_or(|standby| standby != "f") {
-                return Err(standby());
+                return Err(self.pool.not_primary(STANDBY));
             }
             match first(&rows) {
                 "committed" => return Ok(Some(Outcome::Commit)),
@@ -266,7 +266,7 @@ impl Resource for Postgres {
             return Err(Failure::Unclear("it does not say which server it is".to_owned()));
         };
         if is_standby != "f" {
-            return Err(standby());
+            return Err(self.pool.not_primary(STANDBY));
         }
         let branches = rows.filter_map(|row| {
             let [name, age]: [String; 2] = row.try_into().ok()?;
@@ -339,11 +339,6 @@ fn idle_limit(time: Duration) -> String {
     format!("SET LOCAL idle_in_transaction_session_timeout = '{seconds}s'")
 }
 
-/// A standby has its primary's identity, but lags, and lists no prepared transactions.
-fn standby() -> Failure {
-    Failure::Unclear("it is a standby, and only the primary knows what is prepared".to_owned())
-}
-
 /// Tells a refusal from an unknown outcome.
 fn fault(error: &tokio_postgres::Error) -> Fault {
     let Some(reason) = error.as_db_error() else {
@@ -365,6 +360,8 @@ fn words(error: &dyn std::error::Error) -> String {
     causes.fold(error.to_string(), |text, cause| format!("{text}: {cause}"))
 }
 
+/// A standby has its primary's identity, but lags, and lists no prepared transactions.
+const STANDBY: &str = "a standby";
 /// PostgreSQL itself takes 100 by default, from all its clients.
 const CONNECTIONS_MAX: usize = 50;
 /// Without a limit, a host that is switched off would hide the ones after it for minutes.

@@ -66,6 +66,9 @@ async fn a_read_only_mariadb_is_no_evidence() {
     decided(&house, &coordinator).await;
     house.mariadb.run("SET GLOBAL read_only = 1").unwrap();
     assert_eq!((sweep_twice(&coordinator).await, house.balances(1)), (0, (0, 100)));
+    // An open connection would stay with this server when its name moves to the new primary.
+    let open = "SELECT count(*) FROM information_schema.processlist WHERE db = 'shop'";
+    soon("its connections close", async || house.mariadb.run(open).unwrap() == "0").await;
     house.mariadb.run("SET GLOBAL read_only = 0").unwrap();
     assert_eq!((sweep_twice(&coordinator).await, house.balances(1)), (1, (0, 0)));
 }
