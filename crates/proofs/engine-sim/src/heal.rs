@@ -165,8 +165,10 @@ impl<S: Subject> World<S> {
         }
         let frontier = self.judge.frontier();
         // A replica that has missed a change of leader has not converged: it must still move.
-        let is_primary =
-            |node| self.members.iter().any(|m| m.host.node == node && leads(m.host.view));
+        let is_primary = |node| {
+            !self.subject.names_primary()
+                || self.members.iter().any(|m| m.host.node == node && leads(m.host.view))
+        };
         let agrees = |member: &usize| {
             let host = &self.members[*member].host;
             let follows =

@@ -216,6 +216,11 @@ pub trait Subject: Clone + Send + Sync + 'static {
     /// in this unit.
     fn patience(&self) -> Duration;
 
+    /// Whether every replica that serves knows which member is primary.
+    fn names_primary(&self) -> bool {
+        true
+    }
+
     /// Whether a member has left its ensemble since the last call, because it had been slow.
     fn has_withdrawn(_engine: &mut Self::Engine) -> bool {
         false

@@ -132,6 +132,12 @@ impl Subject for ZabSubject {
         Some(self.limits.notify_max)
     }
 
+    /// An observer master does not tell its observers who leads, so they name the leader that their
+    /// election found.
+    fn names_primary(&self) -> bool {
+        self.observer_port.is_none()
+    }
+
     fn patience(&self) -> Duration {
         self.limits.sync_time()
     }
