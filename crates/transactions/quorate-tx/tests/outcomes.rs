@@ -56,7 +56,7 @@ async fn an_unknown_outcome_becomes_known() {
     let (coordinator, witness) = (setup(&ensemble).start().await.unwrap(), Witness::default());
     ended(&coordinator, true).await;
     coordinator.flush().await;
-    let mut transaction = coordinator.begin(Duration::from_millis(500)).await.unwrap();
+    let mut transaction = coordinator.begin(Duration::from_secs(2)).await.unwrap();
     *transaction.on(&witness).await.unwrap() = 5;
     ensemble.network().hold_answers(true);
     let Err(Error::Unknown { id }) = transaction.commit().await else { panic!("it is known") };

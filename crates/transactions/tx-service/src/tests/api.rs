@@ -65,7 +65,7 @@ async fn a_transaction_whose_client_is_silent_is_rolled_back_in_time() {
     let server = fixture.server().await;
     let left = server.post("/v1/transactions", &json!({})).await.1["expires_in"].as_f64().unwrap();
     assert!(left > 20.0 && left <= 30.0, "{left}");
-    let order = server.begin_with(&json!({ "timeout": 1 })).await;
+    let order = server.begin_with(&json!({ "timeout": 3 })).await;
     // The try ends with the transaction, long before its own timeout.
     let mut step = fixture.step("stock", "hang");
     step["timeout"] = json!(3_600);

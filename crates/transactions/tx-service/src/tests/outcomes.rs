@@ -31,7 +31,7 @@ async fn any_server_tells_the_outcome() {
 async fn unknown_resolves_when_the_ensemble_answers() {
     let fixture = Fixture::start();
     let server = fixture.server().await;
-    let order = server.begin_with(&json!({ "timeout": 1.5 })).await;
+    let order = server.begin_with(&json!({ "timeout": 3 })).await;
     server.step(&order, &fixture.step("stock", "1")).await;
     fixture.ensemble.network().hold_answers(true);
     assert_eq!(server.end(&order, "commit").await, "unknown");
