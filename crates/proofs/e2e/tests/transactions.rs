@@ -100,7 +100,9 @@ fn clients_work(kind: Software) -> Result<()> {
     let server = setting.serve(ours("tx")?)?;
     setting.run("statements.py", &server, &[])?;
     setting.run("client.py", &server, &[&setting.service.to_string()])?;
-    lists(&server, true, "bank: fsync = off").map(drop)
+    let text = lists(&server, true, "bank: fsync = off")?;
+    ensure!(text.starts_with("nothing is in doubt\n"), "{text}");
+    Ok(())
 }
 
 #[test]
@@ -135,7 +137,11 @@ fn the_list_claims_no_more_than_it_has_seen() -> Result<()> {
             let (is_clean, shown) = server.tool(command)?;
             ensure!(!is_clean && shown.contains(text), "{shown}");
         }
-        ensure!(server.tool(&["resolve", id, "abort"])?.0 && server.tool(&["recover"])?.0);
+        let is_own = !id.contains('/');
+        ensure!(!is_own || server.tool(&["recover"])?.1.contains("99-1 in bank"));
+        let resolved = if is_own { "99-1: aborted\n" } else { "1 branches rolled back\n" };
+        ensure!(server.tool(&["resolve", id, "abort"])? == (true, resolved.to_owned()));
+        ensure!(server.tool(&["recover"])?.0);
     }
     ensure!(setting.postgres.run("SELECT min(balance) FROM accounts")? == "100");
 

@@ -73,6 +73,7 @@ async fn a_transaction_whose_client_is_silent_is_rolled_back_in_time() {
     assert_eq!(server.outcome(&order).await, "aborted");
     assert_eq!(server.end(&order, "commit").await, "aborted");
     fixture.wait_for_call("cancel stock").await;
+    assert_eq!(fixture.told(), ["try stock \"hang\"", "cancel stock \"\""]);
     let (_, text) = server.get("/metrics").await;
     assert!(text.as_str().unwrap().contains("quorate_tx_aborted_total 1\n"), "{text}");
 }

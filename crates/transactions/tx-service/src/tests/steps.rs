@@ -14,9 +14,7 @@ async fn services_confirm_in_their_order_and_cancel_in_the_opposite_one() {
     for name in ["stock", "stock", "bill", "bill"] {
         assert_eq!(server.step(&order, &fixture.step(name, "1")).await, 200);
     }
-    server.end(&order, "commit").await;
-    assert_eq!(server.outcome(&order).await, "committed");
-    for verb in ["commit", "abort"] {
+    for verb in ["commit"; 10].into_iter().chain(["abort"]) {
         assert_eq!(server.end(&order, verb).await, "committed");
     }
     let expected = ["try stock \"1\"", "try bill \"1\"", "confirm stock \"\"", "confirm bill \"\""];
@@ -67,6 +65,7 @@ async fn an_inherited_step_is_cancelled_only_by_a_server_that_may_call_it() {
     assert_eq!(fixture.told(), ["try stock \"1\""]);
     let _other = fixture.server().await;
     fixture.wait_for_call("cancel stock").await;
+    assert_eq!(fixture.told(), ["cancel stock \"\""]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
