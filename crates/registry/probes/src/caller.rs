@@ -1,15 +1,14 @@
 //! Sends requests to services that take part in transactions, and keeps the connections open.
 
-use crate::connect::{Secure, connect};
-use crate::http::{self, HEAD_MAX, explain};
+use crate::connect::Secure;
+use crate::http::{self, explain};
 use crate::secrets::Secrets;
 use crate::target::Target;
 use crate::{Limit, Trust};
 use checks::Tls;
-use hyper::client::conn::http1::{Builder, SendRequest};
+use hyper::client::conn::http1::SendRequest;
 use hyper::header::CONNECTION;
 use hyper::{Method, Request};
-use hyper_util::rt::TokioIo;
 use registry::model::OUTPUT_MAX;
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -92,9 +91,7 @@ impl Caller {
 
     async fn open(&self, target: &Target) -> Result<SendRequest<String>, String> {
         let secure = Secure { tls: &Tls::default(), trust: &self.trust, protocol: "http/1.1" };
-        let stream = connect(&target.address, target.is_secure.then_some(secure)).await?;
-        let handshake = Builder::new().max_buf_size(HEAD_MAX).handshake(TokioIo::new(stream));
-        let (sender, connection) = handshake.await.map_err(|error| explain(&error))?;
+        let (sender, connection) = http::open(target, secure).await?;
         // It ends with its sender.
         tokio::spawn(connection);
         Ok(sender)

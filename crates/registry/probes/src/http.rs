@@ -3,7 +3,7 @@
 //! A body that stops or never ends changes nothing, once there is a status: what has come until then
 //! is kept.
 
-use crate::connect::{Secure, connect};
+use crate::connect::{Secure, Stream, connect};
 use crate::secrets::Secrets;
 use crate::target::Target;
 use crate::{Limit, Trust, critical};
@@ -129,18 +129,22 @@ pub(crate) fn request(
     request
 }
 
+/// A connection, which sends requests only while it is polled.
+type Opened = (http1::SendRequest<String>, http1::Connection<TokioIo<Box<dyn Stream>>, String>);
+
+pub(crate) async fn open(target: &Target, secure: Secure<'_>) -> Result<Opened, String> {
+    let stream = connect(&target.address, target.is_secure.then_some(secure)).await?;
+    let handshake = http1::Builder::new().max_buf_size(HEAD_MAX).handshake(TokioIo::new(stream));
+    handshake.await.map_err(|error| explain(&error))
+}
+
 async fn exchange(
     target: &Target,
     request: Request<String>,
     secure: Secure<'_>,
     limit: Limit,
 ) -> Result<Answer, String> {
-    let secure = target.is_secure.then_some(secure);
-    let stream = limit.within(connect(&target.address, secure)).await?;
-    let mut builder = http1::Builder::new();
-    builder.max_buf_size(HEAD_MAX);
-    let (mut sender, connection) =
-        builder.handshake(TokioIo::new(stream)).await.map_err(|error| explain(&error))?;
+    let (mut sender, connection) = limit.within(open(target, secure)).await?;
     let conversation = async {
         let response = limit
             .within(async { sender.send_request(request).await.map_err(|error| explain(&error)) });
@@ -190,7 +194,7 @@ pub(crate) fn explain(error: &hyper::Error) -> String {
 const REDIRECTIONS_MAX: usize = 10;
 
 /// The most bytes that the head of an answer may have.
-pub(crate) const HEAD_MAX: usize = 64 * 1024;
+const HEAD_MAX: usize = 64 * 1024;
 
 /// Operators know checks in their logs by the second name.
 const AGENT: &str = "Quorate (like Consul Health Check)";

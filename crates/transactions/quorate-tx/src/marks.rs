@@ -4,6 +4,7 @@
 //! from `N * BLOCK` on. The mark of a commit is written in the same request as its record, so a
 //! transaction without that mark has not committed through the ensemble.
 
+use atomic_commit::Outcome;
 use std::fmt;
 use std::time::Duration;
 
@@ -40,6 +41,10 @@ impl Mark {
         let bits = block.get(at)? >> shift & 0xf;
         let all = [Mark::Aborted, Mark::Committed, Mark::CommittedLent, Mark::CommittedShared];
         all.into_iter().find(|mark| *mark as u8 == bits)
+    }
+
+    pub(crate) fn outcome(self) -> Outcome {
+        if self == Mark::Aborted { Outcome::Abort } else { Outcome::Commit }
     }
 
     /// Sets it, unless the transaction has a mark.

@@ -17,7 +17,7 @@ impl Coordinator {
         let ledger = &self.shared.ledger;
         let seat = ledger.seat().await;
         let status = self.status(id).await?;
-        let lives = ledger.processes(&seat.client).await?.contains_key(&id.epoch);
+        let lives = self.process(id).await?.is_some();
         if let Some(outcome) = status.outcome() {
             // A branch that is left of a finished commit may be a duplicate, so it takes the wish.
             let is_finished = status == Status::Committed;

@@ -112,8 +112,11 @@ impl Coordinator {
             }
         };
         // These are read after the list, so that they have each process that it shows.
-        let (processes, next_epoch) =
-            (ledger.processes(&seat.client).await?, ledger.next_epoch(&seat.client).await?);
+        let (processes, next_epoch) = if branches.is_empty() {
+            Default::default()
+        } else {
+            (ledger.processes(&seat.client).await?, ledger.next_epoch(&seat.client).await?)
+        };
         for (branch, age) in branches {
             let id = branch.id;
             let (mut transaction, mut outcome) = (show_id(id), records.get(&id).map(|r| r.outcome));
@@ -127,10 +130,7 @@ impl Coordinator {
                 transaction = format!("{}/{transaction}", branch.domain);
             } else if outcome.is_none() {
                 let mark = ledger.mark(&seat.client, id).await?;
-                outcome =
-                    mark.map(
-                        |mark| if mark == Mark::Aborted { Outcome::Abort } else { Outcome::Commit },
-                    );
+                outcome = mark.map(Mark::outcome);
                 if mark == Some(Mark::CommittedLent) && self.status(id).await? == Status::Committed
                 {
                     // Usually it has finished since the list was made.

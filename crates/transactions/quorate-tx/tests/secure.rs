@@ -1,15 +1,11 @@
 //! Encrypted connections to both databases.
 
+use crate::house::free_port;
 use databases::{Kind, Server};
 use mysql_async::prelude::Queryable;
 use quorate_tx::{Committed, Coordinator, MariaDb, Postgres};
 use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair};
-use std::net::TcpListener;
 use std::time::Duration;
-
-fn free_port() -> u16 {
-    TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port()
-}
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs databases"]

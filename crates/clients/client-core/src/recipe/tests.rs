@@ -44,13 +44,19 @@ impl Judge for Alone {
     }
 }
 
-/// Otherwise all waiters would wake for each one that goes.
-#[test]
-fn a_waiter_watches_only_the_one_before_it() {
+/// A lock attempt, and its first requests.
+fn begun() -> (Place, Vec<Step>) {
     let line = Line::new("/l", Layout::Curator, Role::Lock, 7);
     let mut place = Place::new(line, Bytes::new(), open());
     let mut steps = Vec::new();
     place.handle(Fact::Begun, &mut steps);
+    (place, steps)
+}
+
+/// Otherwise all waiters would wake for each one that goes.
+#[test]
+fn a_waiter_watches_only_the_one_before_it() {
+    let (mut place, mut steps) = begun();
     let [Step::Ask(create, Request::Write(Op::Create { path, .. })), Step::Ask(list, _)] =
         &steps[..]
     else {
@@ -74,10 +80,7 @@ fn a_waiter_watches_only_the_one_before_it() {
 /// After 2147483647 come negative numbers, which would pass everybody.
 #[test]
 fn a_number_that_is_none_is_given_back() {
-    let line = Line::new("/l", Layout::Curator, Role::Lock, 7);
-    let mut place = Place::new(line, Bytes::new(), open());
-    let mut steps = Vec::new();
-    place.handle(Fact::Begun, &mut steps);
+    let (mut place, mut steps) = begun();
     let Some(Step::Ask(create, Request::Write(Op::Create { path, .. }))) = steps.first() else {
         panic!("{steps:?}");
     };
@@ -98,10 +101,7 @@ fn a_number_that_is_none_is_given_back() {
 /// The first create may still be waiting for a quorum, and a second node would never be deleted.
 #[test]
 fn a_node_is_not_created_again_before_a_sync_has_succeeded() {
-    let line = Line::new("/l", Layout::Curator, Role::Lock, 7);
-    let mut place = Place::new(line, Bytes::new(), open());
-    let mut steps = Vec::new();
-    place.handle(Fact::Begun, &mut steps);
+    let (mut place, mut steps) = begun();
     let (mut creates, mut syncs) = (0, 0);
     while syncs < 10 {
         let Step::Ask(n, request) = steps.remove(0) else { panic!("{steps:?}") };
