@@ -39,6 +39,9 @@ pub(super) const PEER: Certificate = having("basicConstraints=CA:FALSE");
 const CA: Certificate = having("basicConstraints=critical,CA:TRUE");
 const RSA_CA: Certificate = CA.with_key(RSA);
 const VERSION_1: Certificate = having("");
+/// The JDK uses a trusted version 1 certificate as an issuer only if it outlives the certificate
+/// that it issued, which is made a moment later.
+const VERSION_1_CA: Certificate = VERSION_1.signed("-days 60");
 const FOR_ONE_DOMAIN: Certificate =
     having("basicConstraints=CA:TRUE; nameConstraints=critical,permitted;DNS:a.example");
 
@@ -61,7 +64,7 @@ pub(super) const CHAINS: &[(&str, &[Certificate], Verdict)] = &[
     ("stored-and-expired", &[PEER.signed("-days -1")], Accepted),
     ("by-a-stored-peer", &[PEER, PEER], Refused("lacks basicConstraints CA:TRUE")),
     ("by-a-peer", &[PEER, PEER, CA], Refused("lacks basicConstraints CA:TRUE")),
-    ("by-version-1", &[PEER, VERSION_1], OnlyOursRefuses("may not issue")),
+    ("by-version-1", &[PEER, VERSION_1_CA], OnlyOursRefuses("may not issue")),
     ("intermediate", &[PEER, CA, CA], Accepted),
     ("three-intermediates", &[PEER, CA, CA, CA, CA], Accepted),
     ("path-too-long", &[PEER, CA, having("basicConstraints=CA:TRUE,pathlen:0"), CA], Refused("pathlen")),

@@ -71,6 +71,9 @@ fn a_file_is_never_cut_by_what_finds_space_beside_its_writer() {
                 log.roll().unwrap();
             }
         }
+        // The thread may still work on a plan, and needs a receiver for its result.
+        drop(plans);
+        results.iter().for_each(|result| log.done_ahead(result));
     });
     let mut reader = LogReader::open(disk, dir, Zxid(1), ReadOptions::default()).unwrap();
     for zxid in 1..=RECORDS {
