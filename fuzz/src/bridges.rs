@@ -1,6 +1,6 @@
 //! Nodes of service discovery in ZooKeeper.
 
-use bridge::{Target, plan};
+use agent::bridge::{Target, plan};
 use registry::{PAIRS_MAX, VALUE_MAX};
 
 /// The first line as the path of a node, below the bridge's folder, and the rest as its data. It is one

@@ -29,25 +29,27 @@ fn reads_back(key: &str, value: &str) {
 
 /// Any properties file. What is read can be written and read again, and what is taken out is gone.
 pub(crate) fn properties_file(data: &[u8]) {
-    let Ok(letters) = java::decode(data) else { return };
-    let keys: Vec<String> = java::entries(letters.as_str())
+    let Ok(letters) = java_config::decode(data) else { return };
+    let keys: Vec<String> = java_config::entries(letters.as_str())
         .filter_map(|entry| {
             let (key, value) = entry.split();
-            let (key, value) = (java::unescape(key).ok()?, java::unescape(value).ok()?);
-            let written = java::write_entry(&key, &value);
-            let again = java::entries(&written).next().expect("an entry was written");
+            let (key, value) =
+                (java_config::unescape(key).ok()?, java_config::unescape(value).ok()?);
+            let written = java_config::write_entry(&key, &value);
+            let again = java_config::entries(&written).next().expect("an entry was written");
             let (again_key, again_value) = again.split();
-            assert_eq!(java::unescape(again_key).as_ref(), Ok(&key));
-            assert_eq!(java::unescape(again_value).as_ref(), Ok(&value));
+            assert_eq!(java_config::unescape(again_key).as_ref(), Ok(&key));
+            assert_eq!(java_config::unescape(again_value).as_ref(), Ok(&value));
             Some(key)
         })
         .collect();
-    if let (Some(first), java::Letters::OfBytes(_)) = (keys.first(), &letters) {
-        let mut rest = java::without(data, |key| key == java::trim(first));
-        java::end_last_line(&mut rest);
+    if let (Some(first), java_config::Letters::OfBytes(_)) = (keys.first(), &letters) {
+        let mut rest = java_config::without(data, |key| key == java_config::trim(first));
+        java_config::end_last_line(&mut rest);
         let rest = rest.iter().map(|byte| char::from(*byte)).collect::<String>();
-        let left = java::entries(&rest).filter_map(|entry| java::unescape(entry.split().0).ok());
-        assert!(!left.into_iter().any(|key| java::trim(&key) == java::trim(first)));
+        let left = java_config::entries(&rest)
+            .filter_map(|entry| java_config::unescape(entry.split().0).ok());
+        assert!(!left.into_iter().any(|key| java_config::trim(&key) == java_config::trim(first)));
     }
 }
 

@@ -1,7 +1,7 @@
 //! What may come to a member of a group from the network.
 
 use base::NodeId;
-use sealing::{Guard, KEY, Keyring, Start};
+use keyring::{Guard, KEY, Keyring, Start};
 use std::collections::BTreeSet;
 
 /// A member opens one datagram after the other. Each begins with a byte that says what it is and

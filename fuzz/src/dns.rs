@@ -1,7 +1,7 @@
 //! DNS queries.
 
 use base::{Machine, Rng, Time};
-use names::{NameServer, Settings, Transport};
+use dns::{NameServer, Settings, Transport};
 use registry::model::{Key, Node, Service, Value};
 use registry::{Config, Input, Registry};
 

@@ -15,7 +15,7 @@ fn cut(stream: &[u8], step: usize) -> (Vec<Vec<u8>>, Result<Frame, FrameError>) 
     let (mut payloads, mut start, mut arrived) = (Vec::new(), 0, 0);
     loop {
         let bytes = &stream[start..arrived];
-        let next = frames.next(bytes, |head| ::words::Word::parse(&head).is_some());
+        let next = frames.next(bytes, |head| four_letter_words::Word::parse(&head).is_some());
         match &next {
             Ok(Frame::Payload(range)) => {
                 assert!(range.start == 4 && !range.is_empty() && range.len() <= PAYLOAD_SIZE_MAX);

@@ -106,7 +106,7 @@ pub const TARGETS: &[Target] = &[
     Target { mutations: 20_000, ..heavy("paxos_member", paxos::member, 1 << 20, 4096) },
     Target { mutations: 10_000, ..heavy("ring_member", ring::member, 16 << 20, 4096) },
     heavy("ring_replica", totem::replica::reread, 1 << 20, 64),
-    heavy("member_introduction", ::peers::reread_control, 1 << 20, 256),
+    heavy("member_introduction", replication::reread_control, 1 << 20, 256),
     target("dns_query", dns::query),
     target("bridged_node", bridges::node),
     heavy("registry_agent", registry::agent, 1 << 20, 8192),

@@ -6,7 +6,7 @@ use broadcast::{Input, LinkId, Output, Proposal, ReadLevel, View};
 use bytes::Bytes;
 use paxos::synod::{Message, Record};
 use paxos::{Config, Configuration, Durable, Limits, PEERS, Paxos};
-use peers::frames::{frame, put_words};
+use replication::frames::{frame, put_words};
 use std::time::Duration;
 
 /// A message or a record of the decision of one value, with its seal and without.

@@ -1,6 +1,6 @@
 //! Four-letter words and the list of those that are allowed.
 
-use ::words::{Whitelist, Word};
+use four_letter_words::{Whitelist, Word};
 
 /// The bytes as the head of a connection, and as the setting of the list.
 pub(crate) fn word(data: &[u8]) {

@@ -32,7 +32,7 @@ from quorate.tx import (
 from transactions.service import service
 from transactions.statements import House
 
-DOCS = pathlib.Path(__file__).parents[2] / "docs"
+DOCS = pathlib.Path(__file__).parents[2] / "docs/transactions"
 API, POSTGRES, SOCKET, PORT = sys.argv[1:]
 house, tally, coordinator = House(API, POSTGRES, SOCKET), Tally(), Coordinator(f"http://{API}")
 
@@ -145,7 +145,7 @@ def manual(url: str) -> None:
         with urllib.request.urlopen(f"http://{API}{path}", None if body is None else json.dumps(body).encode()) as got:
             return json.load(got)
 
-    transfer, plain = examples("transactions.md", url)
+    transfer, plain = examples("databases.md", url)
     step, guarded = examples("services.md", url)
     tally.same("a transfer has at most 10 lines", True, len(transfer.splitlines()) <= 10)
     with expect("the manual's transfer", (-10, 10)):

@@ -24,7 +24,7 @@ import threading
 from pathlib import Path
 from typing import NamedTuple
 
-sys.path.append(str(Path(__file__).resolve().parents[2]))
+sys.path.append(str(Path(__file__).resolve().parents[2] / "support"))
 from harness import Tally
 
 CLI = shlex.split(os.environ.get("CLI", "/usr/share/zookeeper/bin/zkCli.sh"))

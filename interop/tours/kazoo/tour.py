@@ -22,7 +22,7 @@ from kazoo.protocol.states import WatchedEvent, ZnodeStat
 from kazoo.recipe.cache import TreeCache, TreeEvent
 from kazoo.security import ACL, OPEN_ACL_UNSAFE, make_acl, make_digest_acl
 
-sys.path.append(str(Path(__file__).resolve().parents[2]))
+sys.path.append(str(Path(__file__).resolve().parents[2] / "support"))
 from harness import Tally
 
 WAIT = 15

@@ -13,11 +13,11 @@ import sys
 import tempfile
 from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parents[2]))
+sys.path.append(str(Path(__file__).resolve().parents[2] / "support"))
 from harness import Tally, free_ports, serving
 
 CLI = shlex.split(os.environ.get("CLI", "target/debug/quorate shell"))
-REFERENCE = Path(__file__).parent / "../../reference"
+REFERENCE = Path(__file__).parent / "../../zookeeper/reference"
 WAIT = 30
 CHECKS = (
     ("-r ls /", 0, "[zookeeper]\n", ""),

@@ -16,7 +16,7 @@ import tempfile
 import time
 from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parents[2]))
+sys.path.append(str(Path(__file__).resolve().parents[2] / "support"))
 from harness import Tally
 
 CLI = shlex.split(os.environ.get("CLI", "target/debug/quorate shell"))

@@ -1,4 +1,4 @@
-# docs/containers.md explains how to build the image, and how to scale.
+# docs/operating/containers.md explains how to build the image, and how to scale.
 image:
   repository: quorate
   # Empty for the chart's appVersion.

@@ -7,7 +7,7 @@
 use crate::Error;
 use crate::login::Login;
 use crate::tls::{Format, Online, Options, Password, Store, Version};
-use java::Letters;
+use java_config::Letters;
 use sasl::{Credentials, Jaas, Mechanism, Section};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -105,11 +105,11 @@ impl Properties {
         path: Option<&Path>,
     ) -> Result<Properties, Error> {
         let mut entries = Entries::default();
-        let [tool, jdk, last] = java::OPTION_VARIABLES;
+        let [tool, jdk, last] = java_config::OPTION_VARIABLES;
         for name in [tool, jdk, "CLIENT_JVMFLAGS", "JVMFLAGS", last] {
             let mut flags = variable(name);
-            if java::OPTION_VARIABLES.contains(&name) {
-                flags = java::options_as_flags(&flags);
+            if java_config::OPTION_VARIABLES.contains(&name) {
+                flags = java_config::options_as_flags(&flags);
             }
             entries.take_flags(name, &flags);
         }
@@ -128,7 +128,7 @@ impl Entries {
     fn read(&mut self, path: &Path) -> Result<(), Error> {
         let name = path.display().to_string();
         let bytes = std::fs::read(path).map_err(|error| wrong(&name, error))?;
-        let letters = java::decode(&bytes).map_err(|error| wrong(&name, error))?;
+        let letters = java_config::decode(&bytes).map_err(|error| wrong(&name, error))?;
         self.take(&name, &letters)
     }
 
@@ -136,7 +136,7 @@ impl Entries {
         if text.as_str().len() > FILE_SIZE_MAX {
             return Err(wrong(name, format!("the file has more than {FILE_SIZE_MAX} bytes")));
         }
-        for entry in java::entries(text.as_str()) {
+        for entry in java_config::entries(text.as_str()) {
             let place = format!("{name}, line {}", entry.line);
             let read = |part: &str| match text.read(part) {
                 Ok((read, _)) => Ok(read),
@@ -151,7 +151,7 @@ impl Entries {
 
     /// Takes `-Dkey=value` out of the flags of Java.
     fn take_flags(&mut self, variable: &str, flags: &str) {
-        for word in java::flags(flags) {
+        for word in java_config::flags(flags) {
             if let Some(entry) = word.strip_prefix("-D") {
                 let (key, value) = entry.split_once('=').unwrap_or((entry, ""));
                 self.0.insert(key.to_owned(), (value.to_owned(), variable.to_owned()));
@@ -160,7 +160,7 @@ impl Entries {
     }
 
     fn text(&self, key: &str) -> Option<&str> {
-        self.0.get(key).map(|(value, _)| java::trim(value)).filter(|value| !value.is_empty())
+        self.0.get(key).map(|(value, _)| java_config::trim(value)).filter(|value| !value.is_empty())
     }
 
     fn is(&self, key: &str) -> Option<bool> {

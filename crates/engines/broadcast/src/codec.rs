@@ -1,7 +1,7 @@
 //! Slots and bases as bytes: what hosts write for an engine that keeps a log of its own.
 //!
 //! All numbers are big-endian; an index is not among them, it is the place of the bytes in their
-//! journal. Documented in `docs/journal.md`.
+//! journal. Documented in `docs/internals/journal.md`.
 
 use crate::items::Items;
 use crate::record::{Base, Slot, SlotKind};

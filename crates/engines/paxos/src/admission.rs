@@ -1,10 +1,10 @@
-//! Follows this member's admission ([`peers::Admission`]), and handles the notes of other members.
+//! Follows this member's admission ([`replication::Admission`]), and handles the notes of other members.
 
 use crate::ballot::Ballot;
 use crate::engine::{Bad, Paxos, Role};
 use base::{NodeId, Time};
 use broadcast::{LinkId, Output, View};
-use peers::Note;
+use replication::Note;
 
 impl Paxos {
     /// Follows a change of this member's admission, or of a connected member's.
@@ -53,7 +53,7 @@ impl Paxos {
             }
             (Note::Diverged { index }, _) if is_leaders => {
                 core.say(View::WithoutQuorum, out);
-                return Err(peers::diverged(index, core.log.place().at, out));
+                return Err(replication::diverged(index, core.log.place().at, out));
             }
             (Note::Readmission { .. } | Note::Decided { .. } | Note::Diverged { .. }, _) => {}
         }

@@ -3,7 +3,7 @@
 use crate::members::{Members, QuorumError};
 use base::{NodeId, Zxid};
 use broadcast::{Addresses, Base, Log, Slot};
-use peers::{Configuration, Lease, Limits};
+use replication::{Configuration, Lease, Limits};
 
 /// The settings of one member's engine. They do not change while it runs.
 #[derive(Clone, Debug, Hash)]

@@ -8,7 +8,7 @@ use crate::members::Members;
 use crate::state::Fetching;
 use base::{Lsn, NodeId, Rng, Time, Timers};
 use broadcast::{Output, Record, View};
-use peers::{Admission, InForce, Links, Persisted, Search, in_force};
+use replication::{Admission, InForce, Links, Persisted, Search, in_force};
 use std::sync::Arc;
 use std::time::Duration;
 use trace::Event;
@@ -153,7 +153,7 @@ impl Core {
         self.log.chosen() > self.log.members().0 || self.log.members_before().is_none()
     }
 
-    /// Whether this member may promise, and its votes count; see [`peers::Admission`].
+    /// Whether this member may promise, and its votes count; see [`replication::Admission`].
     pub(crate) fn votes(&self) -> bool {
         self.links.admission.votes()
     }

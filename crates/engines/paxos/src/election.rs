@@ -22,7 +22,7 @@ use crate::members::Members;
 use crate::message::Message;
 use base::{Lsn, NodeId, Time};
 use broadcast::{LinkId, Output};
-use peers::Search;
+use replication::Search;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use trace::Ensemble as Event;

@@ -12,7 +12,7 @@ use crate::run::Run;
 use base::{NodeId, Time, Zxid};
 use broadcast::{Context, Decision, LinkId, Output, ReadLevel, Refusal, View};
 use bytes::Bytes;
-use peers::Whole;
+use replication::Whole;
 use std::collections::{BTreeMap, VecDeque};
 use trace::{Ensemble as Event, SyncMethod};
 

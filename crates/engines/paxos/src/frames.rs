@@ -1,4 +1,4 @@
-//! The messages as bytes. [`peers::frames`] says how a frame looks, [`Message`] what each means.
+//! The messages as bytes. [`replication::frames`] says how a frame looks, [`Message`] what each means.
 
 use crate::ballot::Ballot;
 use crate::election::Reach;
@@ -10,10 +10,10 @@ use crate::value::{numbers, read_ballot as ballot};
 use base::{NodeId, Zxid};
 use broadcast::ReadLevel;
 use bytes::{BufMut, Bytes};
-use peers::frames::{HEADER, body, byte, flags, frame, frames, put_words, short_word, words};
-use peers::{Greeting, Message as _};
+use replication::frames::{HEADER, body, byte, flags, frame, frames, put_words, short_word, words};
+use replication::{Greeting, Message as _};
 
-impl peers::Message for Message {
+impl replication::Message for Message {
     const VERSION: u16 = 1;
 
     fn put(&self, out: &mut Vec<u8>) {
@@ -349,11 +349,11 @@ fn read(frame: &Bytes, body: &mut &[u8]) -> Result<Message, &'static str> {
 
 fn reach(body: &mut &[u8]) -> Result<Reach, &'static str> {
     let is_free = flags(body, 1)? == 1;
-    let (priority, rest) = body.split_first_chunk().ok_or(peers::frames::SHORT)?;
+    let (priority, rest) = body.split_first_chunk().ok_or(replication::frames::SHORT)?;
     *body = rest;
     let [round, chosen] = numbers(body)?;
     let mut hears = Vec::new();
-    while !body.is_empty() && hears.len() < peers::MEMBERS_MAX {
+    while !body.is_empty() && hears.len() < replication::MEMBERS_MAX {
         let [node] = words(body)?;
         hears.push(NodeId(node));
     }

@@ -39,8 +39,8 @@ use crate::value::{Payload, Value};
 use base::{Lsn, Zxid};
 use broadcast::{Base, Context, Item, Output, Record, Slot, SlotKind};
 use bytes::Bytes;
-use peers::{Configuration, Marks, Persisted, Retention};
 use records::Records;
+use replication::{Configuration, Marks, Persisted, Retention};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use votes::{Part, Votes};
@@ -305,7 +305,7 @@ impl Log {
     }
 
     /// Drops delivered values from memory, as long as the rest reaches a limit of
-    /// [`peers::Limits`]. What has come in one run goes at once.
+    /// [`replication::Limits`]. What has come in one run goes at once.
     fn trim(&mut self, journal: &Persisted) {
         let delivered = self.delivered();
         loop {

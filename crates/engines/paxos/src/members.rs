@@ -14,7 +14,7 @@
 //! Source: Howard, Malkhi, Spiegelman, "Flexible Paxos: Quorum intersection revisited", 2016.
 
 use base::NodeId;
-use peers::{Configuration, ConfigurationError};
+use replication::{Configuration, ConfigurationError};
 use std::fmt;
 
 /// The members, and the size of the quorums that choose a value.
@@ -117,7 +117,7 @@ impl Members {
 mod tests {
     use super::Members;
     use base::NodeId;
-    use peers::Configuration;
+    use replication::Configuration;
 
     fn of(voters: u64, accept: u16) -> Members {
         let member = |id| (NodeId(id), [format!("m{id}:1")].into());

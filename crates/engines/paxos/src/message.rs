@@ -33,7 +33,7 @@ pub(crate) enum Message {
     Hello { version: u16, cluster: u64, history: u64, from: NodeId, to: NodeId },
     /// The answer to `Hello`, after which both sides may send everything else.
     Welcome { version: u16, cluster: u64, history: u64, from: NodeId },
-    /// From each voter to each other one, once in [`peers::Limits::heartbeat`], and at once when it
+    /// From each voter to each other one, once in [`replication::Limits::heartbeat`], and at once when it
     /// finds a leader or loses one: whom it hears, and whether it would follow a new leader.
     ///
     /// From these a voter knows whether it can reach a quorum in both directions. Only then it
@@ -64,7 +64,7 @@ pub(crate) enum Message {
     /// The answer if these are compacted away. Behind this message the connection carries the state
     /// itself, in the host's format, and then messages again.
     LearnedState(Box<Begin>),
-    /// From the leader to all members: with `beat` once in [`peers::Limits::heartbeat`], without it
+    /// From the leader to all members: with `beat` once in [`replication::Limits::heartbeat`], without it
     /// when a linearizable read has to know that nobody else leads.
     Lead { ballot: Ballot, chosen: u64, round: u64, beat: bool },
     /// The member's answer, which repeats `round`. A quorum of answers confirms reads, and renews

@@ -14,7 +14,7 @@ use crate::value::{Payload, Seen, Value, numbers, read_ballot};
 use base::Zxid;
 use broadcast::Item;
 use bytes::{BufMut, Bytes};
-use peers::frames::{byte, bytes, put_bytes, put_words};
+use replication::frames::{byte, bytes, put_bytes, put_words};
 use std::ops::Range;
 
 /// Votes for consecutive slots, all cast in one ballot: a record of the journal.

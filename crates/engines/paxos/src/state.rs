@@ -23,7 +23,7 @@ pub(crate) struct Fetching {
     pub(crate) link: LinkId,
     mark: Mark,
     members: Members,
-    /// The last time at which bytes of it came. After [`peers::Limits::snapshot_patience`] without
+    /// The last time at which bytes of it came. After [`replication::Limits::snapshot_patience`] without
     /// any, the transfer is given up.
     heard: Time,
     /// Whether all of it has come, and is being written to the disk. From then on it replaces this

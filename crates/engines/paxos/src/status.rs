@@ -5,7 +5,7 @@ use crate::engine::{Paxos, Role as Doing};
 use crate::leader::Replication;
 use base::{NodeId, Zxid};
 use broadcast::{LinkId, Output, View};
-use peers::{Configuration, Profile, Relations};
+use replication::{Configuration, Profile, Relations};
 use std::collections::BTreeMap;
 
 /// What a member does beside accepting and learning.

@@ -3,7 +3,7 @@
 use crate::ballot::Ballot;
 use base::{NodeId, Zxid};
 use broadcast::Item;
-use peers::frames::words;
+use replication::frames::words;
 
 /// The content of a slot. `I` has the bytes of an item: all of it, or a look at where it stands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -11,7 +11,7 @@ pub enum Payload<I = Item> {
     /// Nothing: it fills a gap, or opens a leadership.
     NoOp,
     /// What the service proposed; the only kind that is delivered. With the zxid 0, which no
-    /// proposal has, it is the engine's own: a [`Configuration`](peers::Configuration) of the
+    /// proposal has, it is the engine's own: a [`Configuration`](replication::Configuration) of the
     /// members from now on.
     Item(I),
     /// How many voters must accept a value from now on.

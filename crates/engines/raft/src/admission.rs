@@ -1,10 +1,10 @@
-//! Follows this member's admission ([`peers::Admission`]), and handles the notes of other members.
+//! Follows this member's admission ([`replication::Admission`]), and handles the notes of other members.
 
 use crate::engine::{Raft, Role};
 use crate::follower::{Bad, diverged};
 use base::Time;
 use broadcast::{LinkId, Output};
-use peers::Note;
+use replication::Note;
 
 impl Raft {
     /// Follows a change of this member's admission, or of a connected member's.

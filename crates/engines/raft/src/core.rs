@@ -6,7 +6,7 @@ use crate::log::{Log, Stored};
 use crate::snapshot::Fetching;
 use base::{Lsn, NodeId, Rng, Time, Timers};
 use broadcast::{Output, Record, View};
-use peers::{Admission, Configuration, Links, Persisted, Search};
+use replication::{Admission, Configuration, Links, Persisted, Search};
 use std::sync::Arc;
 use std::time::Duration;
 use trace::Event;
@@ -56,7 +56,7 @@ pub(crate) struct Core {
     pub(crate) search: Option<Search>,
     /// The state that a leader is sending in place of the log.
     pub(crate) fetching: Option<Fetching>,
-    /// Whether this member's vote counts; see [`peers::Admission`].
+    /// Whether this member's vote counts; see [`replication::Admission`].
     pub(crate) votes: bool,
     /// [`Durable::history`].
     history: u64,

@@ -14,7 +14,7 @@ use crate::snapshot::Snapshot;
 use base::{Machine, NodeId, Rng, Time};
 use broadcast::{Addresses, Engine, Input, LinkId, Log, Output, View};
 use bytes::Bytes;
-use peers::{Admission, Corrupt, Next, PEERS, Persisted};
+use replication::{Admission, Corrupt, Next, PEERS, Persisted};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use trace::Ensemble as Event;
@@ -433,7 +433,7 @@ impl Machine for Raft {
 
     fn handle(&mut self, now: Time, input: Input, out: &mut Vec<Output>) {
         if matches!(self.role, Role::Silent) {
-            return peers::decline(input, out);
+            return replication::decline(input, out);
         }
         self.core.links.history = self.core.history();
         self.hear(now, input, out);

@@ -12,7 +12,7 @@ use crate::log::{Entry, Payload};
 use base::{NodeId, Time, Zxid};
 use broadcast::{Context, Decision, LinkId, Output, ReadLevel, Refusal, View};
 use bytes::Bytes;
-use peers::Whole;
+use replication::Whole;
 use std::collections::{BTreeMap, VecDeque};
 use trace::{Ensemble as Event, SyncMethod};
 
@@ -377,5 +377,5 @@ fn take(core: &mut Core, index: u64, entry: Entry, out: &mut Vec<Output>) -> Res
 /// The leader has another entry where this member has committed one. Stops this member.
 pub(crate) fn diverged(core: &mut Core, index: u64, out: &mut Vec<Output>) -> Bad {
     core.say(View::WithoutQuorum, out);
-    peers::diverged(index, core.log.committed_at(), out)
+    replication::diverged(index, core.log.committed_at(), out)
 }

@@ -1,6 +1,6 @@
 //! The messages between members as bytes.
 //!
-//! [`peers::frames`] says how a frame looks. Items are slices of it. What each [`Message`] means
+//! [`replication::frames`] says how a frame looks. Items are slices of it. What each [`Message`] means
 //! stands at its declaration.
 
 mod message;
@@ -11,13 +11,13 @@ use crate::log::{ENTRY_OVERHEAD, Entry, Payload};
 use base::{Lsn, NodeId, Zxid};
 use broadcast::ReadLevel;
 use bytes::{BufMut, Bytes};
-pub(crate) use peers::frames::HEADER;
-use peers::frames::{
+pub(crate) use replication::frames::HEADER;
+use replication::frames::{
     body, byte, bytes, flags, frame, frames, put_bytes, put_words, short_word, words,
 };
-use peers::{Configuration, Greeting, Message as _};
+use replication::{Configuration, Greeting, Message as _};
 
-impl peers::Message for Message {
+impl replication::Message for Message {
     const VERSION: u16 = VERSION;
 
     fn put(&self, out: &mut Vec<u8>) {

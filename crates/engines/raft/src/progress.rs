@@ -18,7 +18,7 @@
 //! Replication can send ahead because nothing is lost or overtaken while a connection lasts.
 
 use base::Time;
-use peers::Window;
+use replication::Window;
 
 /// How a leader serves a follower.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

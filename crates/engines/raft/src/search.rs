@@ -5,7 +5,7 @@ use crate::core::tell;
 use crate::engine::{Raft, Role};
 use base::{NodeId, Time};
 use broadcast::Output;
-use peers::Search;
+use replication::Search;
 use trace::Ensemble as Event;
 
 impl Raft {

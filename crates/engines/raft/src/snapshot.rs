@@ -16,7 +16,7 @@ use crate::log::Log;
 use base::{Time, Zxid};
 use broadcast::{LinkId, Output, View};
 use bytes::Bytes;
-use peers::Configuration;
+use replication::Configuration;
 use std::sync::Arc;
 
 /// A state that is being received, and where the log will go on behind it.

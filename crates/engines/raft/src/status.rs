@@ -4,7 +4,7 @@ use crate::engine::{Raft, Role as Doing};
 use crate::progress::Replication;
 use base::{NodeId, Zxid};
 use broadcast::{LinkId, Output, View};
-use peers::{Configuration, Profile, Relations};
+use replication::{Configuration, Profile, Relations};
 use std::collections::BTreeMap;
 
 /// The roles of Raft, and one for a failed disk.

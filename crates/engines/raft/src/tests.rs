@@ -19,8 +19,8 @@ mod serving;
 mod snapshots;
 mod transfers;
 
+use ::replication::Configuration;
 use base::NodeId;
-use peers::Configuration;
 
 /// These voters and learners, at the addresses that the room knows.
 pub(crate) fn of(voters: &[u64], learners: &[u64]) -> Configuration {

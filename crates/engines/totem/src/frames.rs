@@ -9,7 +9,7 @@ use crate::message::{Commit, Entry, Join, Kind, Mark, Message, Packet, Past, Tok
 use crate::ring_id::RingId;
 use base::NodeId;
 use bytes::{BufMut, Bytes};
-use peers::frames::{byte, flags, put_words, words};
+use replication::frames::{byte, flags, put_words, words};
 use std::collections::{BTreeMap, BTreeSet};
 
 type Read<T> = Result<T, &'static str>;

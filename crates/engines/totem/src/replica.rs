@@ -46,7 +46,7 @@ mod transport;
 
 pub use config::{Config, Durable, EPOCH, HISTORY, RING, Transport};
 pub use frames::reread;
-pub use peers::{Difference, Profile, Relations};
+pub use replication::{Difference, Profile, Relations};
 pub use settings::Evidence;
 pub use status::{Role, Status};
 pub use transport::DATAGRAMS;
@@ -60,10 +60,10 @@ use bytes::Bytes;
 use epochs::Phase;
 use message::{Letter, Said};
 use pace::Pace;
-use peers::log::{Log, Stored};
-use peers::{Admission, Corrupt, Links, Persisted, Search};
 use placing::Placing;
 use reads::Reads;
+use replication::log::{Log, Stored};
+use replication::{Admission, Corrupt, Links, Persisted, Search};
 use settings::Agreement;
 use state::Fetching;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -90,7 +90,7 @@ pub struct Replica {
     /// The last epoch whose history this member has, on its disk.
     epoch: u64,
     history: u64,
-    /// Whether this member counts for no quorum; see [`peers::Admission`].
+    /// Whether this member counts for no quorum; see [`replication::Admission`].
     is_lost: bool,
     /// The search for a quorum, for the trace.
     search: Option<Search>,
@@ -109,18 +109,18 @@ pub struct Replica {
     reads: Reads,
     fetching: Option<Fetching>,
     /// The last members that are known to be decided, with a place in the log where they are in force.
-    members: (u64, Arc<peers::Configuration>),
+    members: (u64, Arc<replication::Configuration>),
     /// Those that may be in the ring, and with this member, who may be none of them.
-    around: Arc<peers::Configuration>,
+    around: Arc<replication::Configuration>,
     /// Whether `around` was set since its members were last dialled.
     is_around_new: bool,
     allowed: BTreeSet<NodeId>,
     /// The members as this one has told them to the others.
-    own_told: Option<Arc<peers::Configuration>>,
+    own_told: Option<Arc<replication::Configuration>>,
     /// The members as others have them, with the place of the last ones that they know to be decided.
-    added: BTreeMap<NodeId, (u64, Arc<peers::Configuration>)>,
+    added: BTreeMap<NodeId, (u64, Arc<replication::Configuration>)>,
     /// The last members that the service has named, and up to where it has applied the order.
-    wanted: Option<peers::Configuration>,
+    wanted: Option<replication::Configuration>,
     applied: Zxid,
     /// The configuration behind which this member has proposed the next one.
     has_proposed_members: Option<u64>,
@@ -384,7 +384,7 @@ impl Machine for Replica {
 
     fn handle(&mut self, now: Time, input: Input, out: &mut Vec<Output>) {
         if self.is_silent {
-            return peers::decline(input, out);
+            return replication::decline(input, out);
         }
         match input {
             Input::TimerExpired => self.expired(now, out),

@@ -9,7 +9,7 @@
 
 use base::NodeId;
 use datagrams::{Event, Options, Port};
-use sealing::Keyring;
+use keyring::Keyring;
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::thread;

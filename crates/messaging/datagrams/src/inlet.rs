@@ -6,8 +6,8 @@
 
 use crate::port::{Event, Figures};
 use bytes::Bytes;
+use keyring::{Guard, Opened};
 use quinn_udp::{RecvMeta, UdpSocketState};
-use sealing::{Guard, Opened};
 use std::io::{self, ErrorKind, IoSliceMut};
 use std::net::UdpSocket;
 

@@ -1,7 +1,7 @@
 //! What a port is told when it opens.
 
 use base::NodeId;
-use sealing::Keyring;
+use keyring::Keyring;
 use std::collections::BTreeMap;
 use std::net::{SocketAddr, SocketAddrV4};
 use std::time::Duration;

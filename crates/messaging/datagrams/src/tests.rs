@@ -4,7 +4,7 @@ mod spaces;
 
 use crate::{Event, MESSAGE_MAX, Options, Port, Reach, TooLong};
 use base::NodeId;
-use sealing::Keyring;
+use keyring::Keyring;
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4, UdpSocket};
 use std::time::{Duration, Instant};

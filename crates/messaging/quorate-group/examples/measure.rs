@@ -2,7 +2,7 @@
 //!
 //! Each process is one member, the first address that of member 1. All send messages of SIZE bytes as
 //! quickly as they can, and each counts what it gets. With size 0 they send single messages in turn
-//! instead, and each measures how old they are when they come. `interop/corosync/compare` runs it
+//! instead, and each measures how old they are when they come. `interop/bench/corosync/compare` runs it
 //! beside the same program for corosync.
 
 use anyhow::{Context, Result, bail};

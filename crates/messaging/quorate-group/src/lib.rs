@@ -54,7 +54,7 @@ pub use bytes::Bytes;
 pub use datagrams::Reach;
 pub use events::{End, Event, Events};
 pub use group::{Group, JoinError, MESSAGE_MAX, SendError};
+pub use keyring::Keyring;
 pub use options::Options;
-pub use sealing::Keyring;
 pub use status::{Member, Status};
 pub use totem::{Guarantee, RingId};

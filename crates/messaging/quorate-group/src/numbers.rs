@@ -59,7 +59,7 @@ impl Numbers {
         let last_ring = ring + AT_ONCE;
         if let Some(file) = &self.file {
             let text = format!("ring {last_ring}\nstart {}\n", self.incarnation);
-            sealing::replace_file(file, text.as_bytes())?;
+            keyring::replace_file(file, text.as_bytes())?;
             // Else a power failure could bring the old file back.
             File::open(file.parent().unwrap_or(Path::new(".")))?.sync_all()?;
         }

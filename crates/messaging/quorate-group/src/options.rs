@@ -3,7 +3,7 @@
 use crate::group::JoinError;
 use base::NodeId;
 use datagrams::{MESSAGE_MAX, Reach};
-use sealing::Keyring;
+use keyring::Keyring;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::PathBuf;

@@ -12,7 +12,7 @@ use crate::naming::Naming;
 use crate::options::Options;
 use crate::start::{StartError, node_id, rng};
 use consul::{Allowed, Site};
-use names::NameServer;
+use dns::NameServer;
 use probes::Trust;
 use rustix::process::{Resource, getrlimit};
 use std::collections::BTreeMap;
@@ -46,9 +46,9 @@ impl Agent {
     /// # Errors
     /// If a port, an address, a name or a folder cannot be used.
     pub async fn start(mut options: Options) -> Result<Agent, StartError> {
-        let settings = names::Settings {
+        let settings = dns::Settings {
             domain: options.domain.clone(),
-            ..names::Settings::new(&options.datacenter)
+            ..dns::Settings::new(&options.datacenter)
         };
         let names = NameServer::new(settings, rng())?;
         let (speaks, access) = options.protection.open()?;

@@ -6,12 +6,12 @@
 
 mod imports;
 
+use crate::bridge::{Plan, Target, Write, plan};
 use crate::clock::wall_time;
 use crate::host::Host;
 use crate::options::Options;
 use crate::start::StartError;
 use base::mix;
-use bridge::{Plan, Target, Write, plan};
 use quorate_client::{Cache, Client, ConnectString, Error, Guard, Mode, Nodes, Transaction};
 use registry::view::Instance;
 use registry::{Registry, Topic};

@@ -5,7 +5,7 @@
 //! ```
 
 use bytes::Bytes;
-use sealing::{Keyring, Purpose};
+use keyring::{Keyring, Purpose};
 use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;

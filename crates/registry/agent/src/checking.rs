@@ -3,8 +3,8 @@
 use crate::clock::{Clock, wall_time};
 use crate::host::Host;
 use base::{Machine, Rng};
-use checks::{Accepted, Checks, Config, Definition, Finding, Input, Origin, Output};
-use checks::{Refused, RunId, Subject};
+use health::{Accepted, Checks, Config, Definition, Finding, Input, Origin, Output};
+use health::{Refused, RunId, Subject};
 use probes::Trust;
 use registry::model::{Key, Status, Value};
 use registry::{Found, Registry, Topic};

@@ -5,8 +5,8 @@ use crate::face::Face;
 use crate::letters::{Delivery, Letter, Wish};
 use crate::naming::Naming;
 use crate::{noting, rotation};
+use dns::Transport;
 use minicbor::Encode;
-use names::Transport;
 use tokio::sync::mpsc;
 
 /// The parts of an agent that answer letters.

@@ -9,8 +9,8 @@ mod trouble;
 
 use crate::host::Host;
 use crate::start::StartError;
+use consul::kv::{Layout, Operation};
 use consul::{Answer, Stored, Task};
-use keys::{Layout, Operation};
 use quorate_client::{Client, ConnectString, Error};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;

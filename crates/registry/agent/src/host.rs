@@ -16,9 +16,9 @@ use crate::store::Store;
 use crate::waiters::{Place, Waiters};
 use base::{Machine, Time};
 use bytes::Bytes;
+use keyring::{Keyring, Order, Purpose};
 use registry::model::{Key, Node, Value};
 use registry::{Registry, Topic};
-use sealing::{Keyring, Order, Purpose};
 use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
@@ -439,7 +439,7 @@ fn log(event: &Event) {
 }
 
 // The gossip leaves room for the seal of a datagram.
-const _: () = assert!(sealing::SEAL <= swim::SEAL_MAX);
+const _: () = assert!(keyring::SEAL <= swim::SEAL_MAX);
 /// Room for any datagram that an agent sends.
 const DATAGRAM_ROOM: usize = 2048;
 /// Questions of others that are answered at the same time. Further ones wait.

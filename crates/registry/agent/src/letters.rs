@@ -1,9 +1,9 @@
 //! Letters: what the parts of agents above the gossip ask each other, over a connection each.
 
+use keyring::Order;
 use minicbor::bytes::ByteVec;
 use minicbor::{Decode, Encode};
 use registry::{Session, Subject};
-use sealing::Order;
 use std::sync::{Mutex, PoisonError};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 

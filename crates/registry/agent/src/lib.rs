@@ -5,6 +5,7 @@
 //! API and names over DNS.
 
 mod agent;
+pub mod bridge;
 mod bridging;
 mod call;
 mod centres;
@@ -28,11 +29,11 @@ mod store;
 mod waiters;
 mod why;
 
+pub use crate::bridge::Target as Bridge;
 pub use agent::Agent;
-pub use bridge::Target as Bridge;
 pub use host::Host;
+pub use keyring::{BadKey, KEY, Keyring, NoKeys};
 pub use member::{Member, Output};
 pub use options::{Options, Pool, Wide};
-pub use sealing::{BadKey, KEY, Keyring, NoKeys};
 pub use start::StartError;
 pub use why::{Because, Explained};

@@ -5,7 +5,7 @@ use crate::host::Host;
 use crate::letters::Query;
 use crate::ports;
 use crate::start::StartError;
-use names::{NameServer, Transport};
+use dns::{NameServer, Transport};
 use std::io;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

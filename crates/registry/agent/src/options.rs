@@ -1,7 +1,7 @@
 //! What an operator sets.
 
 use crate::centres::DATACENTER;
-use sealing::Keyring;
+use keyring::Keyring;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
@@ -44,7 +44,7 @@ pub struct Options {
     /// Whether these files may have programs run as checks. Callers never may.
     pub runs_programs: bool,
     /// Services of the ensemble that are bridged to the registry, and the other way round.
-    pub bridges: Vec<bridge::Target>,
+    pub bridges: Vec<crate::bridge::Target>,
     /// An ensemble for what needs a quorum, as ZooKeeper's clients name it: `HOST:PORT,…/FOLDER`.
     pub ensemble: Option<String>,
 }

@@ -3,8 +3,8 @@
 use crate::centres::Centres;
 use crate::host::Host;
 use crate::letters::{Letter, Wish};
+use keyring::Order;
 use minicbor::{Decode, Encode};
-use sealing::Order;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

@@ -27,7 +27,7 @@ pub enum StartError {
     Names(SocketAddr, io::Error),
     /// The domain or the data centre cannot be part of a name.
     #[error("{0}")]
-    Unusable(#[from] names::Unusable),
+    Unusable(#[from] dns::Unusable),
     /// The port of the HTTP API cannot be used.
     #[error("{0}")]
     Http(#[from] web::OpenError),
@@ -39,7 +39,7 @@ pub enum StartError {
     Definition(String, String),
     /// A bridge leads to an ensemble, and none is named.
     #[error("the bridge to {0} needs an ensemble: name one")]
-    Bridge(bridge::Target),
+    Bridge(crate::bridge::Target),
     /// The data folder cannot be used.
     #[error("cannot keep data in {0}: {1}")]
     Data(String, io::Error),

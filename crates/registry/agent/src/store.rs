@@ -4,7 +4,7 @@
 //! know it again even if its clock went back.
 
 use base::WallTime;
-use checks::Definition;
+use health::Definition;
 use registry::State;
 use std::fmt::Display;
 use std::fs;
@@ -69,7 +69,7 @@ impl Store {
     }
 
     fn replace(&self, name: &str, bytes: &[u8]) -> io::Result<()> {
-        sealing::replace_file(&self.0.join(name), bytes)
+        keyring::replace_file(&self.0.join(name), bytes)
     }
 
     /// A file that can be done without; `None` if there is none that can be used.

@@ -2,7 +2,7 @@
 
 use base::Time;
 use bytes::Bytes;
-use checks::Definition;
+use health::Definition;
 use registry::Topic;
 use registry::model::Status;
 use std::borrow::Cow;
@@ -113,12 +113,12 @@ impl Answer {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Act {
     /// Run this check from now on, in the place of one with the same id. Its record is registered. A
-    /// definition that is the same as before changes nothing, but a [`Ttl`](checks::Kind::Ttl)
+    /// definition that is the same as before changes nothing, but a [`Ttl`](health::Kind::Ttl)
     /// begins anew.
     Start(Box<Definition>),
     /// Run the check with this id no more. Its record is gone.
     Stop(String),
-    /// A provider has reported for its [`Ttl`](checks::Kind::Ttl) check.
+    /// A provider has reported for its [`Ttl`](health::Kind::Ttl) check.
     Report {
         /// The check's id.
         check: String,

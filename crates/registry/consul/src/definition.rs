@@ -2,7 +2,7 @@
 
 use crate::body::Fields;
 use crate::refusal::Refusal;
-use checks::{Definition, Kind, Tls};
+use health::{Definition, Kind, Tls};
 use registry::model::{Check, Status};
 use std::time::Duration;
 

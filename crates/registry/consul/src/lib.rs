@@ -21,6 +21,7 @@ mod definition;
 mod external;
 mod filter;
 mod health;
+pub mod kv;
 mod maintenance;
 mod membership;
 mod options;

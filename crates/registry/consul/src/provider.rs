@@ -8,7 +8,7 @@ use crate::definition;
 use crate::options::switch;
 use crate::refusal::Refusal;
 use bytes::Bytes;
-use checks::{Definition, Kind};
+use health::{Definition, Kind};
 use registry::model::{Key, Service, Value, Weights};
 use std::collections::BTreeMap;
 

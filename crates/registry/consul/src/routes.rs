@@ -98,7 +98,7 @@ mod tests {
 
     #[test]
     fn the_manual_has_all_endpoints() {
-        let manual = include_str!("../../../../docs/consul.md");
+        let manual = include_str!("../../../../docs/registry/consul.md");
         let absent = ABSENT.iter().flat_map(|(paths, ..)| *paths).copied();
         let stored = stored::ROUTES.iter().map(|route| route.path);
         for path in ROUTES.iter().map(|route| route.path).chain(stored).chain(absent) {

@@ -10,10 +10,10 @@ mod transactions;
 
 use crate::api::{json, spread};
 use crate::contract::{Answer, Request};
+use crate::kv::{KEY_MAX_BYTES, Layout, Operation, SLASHES_MAX, Session};
 use crate::options::Options;
 use crate::refusal::Refusal;
 use crate::site::Site;
-use ::keys::{KEY_MAX_BYTES, Layout, Operation, SLASHES_MAX, Session};
 use base::Time;
 use bytes::Bytes;
 use serde::Serialize;

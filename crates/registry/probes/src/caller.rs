@@ -5,7 +5,7 @@ use crate::http::{self, explain};
 use crate::secrets::Secrets;
 use crate::target::Target;
 use crate::{Limit, Trust};
-use checks::Tls;
+use health::Tls;
 use hyper::client::conn::http1::SendRequest;
 use hyper::header::CONNECTION;
 use hyper::{Method, Request};

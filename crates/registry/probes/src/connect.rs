@@ -2,7 +2,7 @@
 
 use crate::Trust;
 use crate::address::Address;
-use checks::Tls;
+use health::Tls;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;

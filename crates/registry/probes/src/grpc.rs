@@ -3,11 +3,11 @@
 use crate::Trust;
 use crate::address::Address;
 use crate::connect::{Secure, connect};
-use crate::health::{self, Serving};
+use crate::grpc_codec::{self, Serving};
 use crate::http::explain;
 use crate::target::decoded;
 use bytes::Bytes;
-use checks::Tls;
+use health::Tls;
 use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
 use hyper::client::conn::http2;
@@ -40,7 +40,7 @@ pub(crate) async fn run(
     let request = Request::post(format!("{scheme}://{authority}{address}{METHOD}"))
         .header(CONTENT_TYPE, "application/grpc")
         .header(TE, "trailers")
-        .body(Full::new(Bytes::from(health::request(service))))
+        .body(Full::new(Bytes::from(grpc_codec::request(service))))
         .map_err(|error| format!("the address is wrong: {error}"))?;
     let response = sender.send_request(request).await.map_err(|error| explain(&error))?;
     match read(response).await? {
@@ -66,7 +66,7 @@ async fn read(response: Response<Incoming>) -> Result<Serving, String> {
             Err(frame) => {
                 let trailers = frame.into_trailers().unwrap_or_default();
                 judge(&trailers).unwrap_or(Err("the answer has no status".to_owned()))?;
-                return health::response(&message).map_err(str::to_owned);
+                return grpc_codec::response(&message).map_err(str::to_owned);
             }
         }
     }

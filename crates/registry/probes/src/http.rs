@@ -7,7 +7,7 @@ use crate::connect::{Secure, Stream, connect};
 use crate::secrets::Secrets;
 use crate::target::Target;
 use crate::{Limit, Trust, critical};
-use checks::{Finding, Tls};
+use health::{Finding, Tls};
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use hyper::client::conn::http1;

@@ -1,7 +1,7 @@
 //! Runs health checks: asks services over the network, and starts scripts.
 //!
 //! [`run`] does one run of one check and says what it has found. It has a module for each kind:
-//! `http`, `tcp`, `udp`, `grpc` with its codec `health`, and `script`. All of them end by the check's
+//! `http`, `tcp`, `udp`, `grpc` with `grpc_codec`, and `script`. All of them end by the check's
 //! time-out, keep no more of an answer than the registry does, and connect to nobody but the host
 //! and port of the definition. A future that is dropped ends its run, with all of its processes.
 
@@ -9,7 +9,7 @@ mod address;
 mod caller;
 mod connect;
 mod grpc;
-mod health;
+mod grpc_codec;
 mod http;
 mod script;
 mod secrets;
@@ -21,7 +21,7 @@ mod udp;
 pub use caller::{Call, Caller};
 pub use trust::Trust;
 
-use checks::{Accepted, Finding, Kind};
+use health::{Accepted, Finding, Kind};
 use registry::model::{OUTPUT_MAX, Status};
 use std::fmt::Display;
 use std::future::Future;
@@ -31,7 +31,7 @@ use tokio::time::{Instant, timeout_at};
 /// Runs a check once. It needs a runtime of tokio with I/O and time.
 ///
 /// # Panics
-/// If the check does not run by itself, as one with a TTL: [`checks::Checks`] never asks for that.
+/// If the check does not run by itself, as one with a TTL: [`health::Checks`] never asks for that.
 pub async fn run(check: &Accepted, trust: &Trust) -> Finding {
     let limit = Limit::new(check.timeout);
     let (what, found) = match &check.kind {

@@ -8,7 +8,7 @@
 //! shared place whenever it waits, also in a server that has no checks.
 
 use crate::critical;
-use checks::Finding;
+use health::Finding;
 use registry::model::{OUTPUT_MAX, Status};
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process_group, waitid};
 use std::collections::VecDeque;

@@ -3,7 +3,7 @@
 use crate::Trust;
 use crate::address::Address;
 use crate::connect::{Secure, connect};
-use checks::Tls;
+use health::Tls;
 
 pub(crate) async fn run(address: &str, tls: Option<&Tls>, trust: &Trust) -> Result<(), String> {
     let secure = tls.map(|tls| Secure { tls, trust, protocol: "" });

@@ -7,7 +7,7 @@ mod script;
 mod sockets;
 
 use crate::{Trust, run};
-use checks::{Accepted, Definition, Finding, Kind, Origin, Tls};
+use health::{Accepted, Definition, Finding, Kind, Origin, Tls};
 use registry::model::Status;
 use std::future::Future;
 use std::net::SocketAddr;

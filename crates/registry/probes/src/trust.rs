@@ -1,6 +1,6 @@
 //! Whom checks trust, when they connect by TLS.
 
-use checks::Tls;
+use health::Tls;
 use std::sync::Arc;
 use tokio_rustls::rustls::client::danger::{
     HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier,

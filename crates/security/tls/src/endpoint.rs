@@ -12,6 +12,7 @@ use crate::names::{self, Host};
 use crate::purpose::{Purpose, in_plain_words};
 use crate::reload::{self, Current};
 use crate::trust::{Clients, Servers, Trust};
+use java_config::tls::{ClientAuth, Options, Version};
 use rustls::client::Resumption;
 use rustls::crypto::{CryptoProvider, ring};
 use rustls::pki_types::{ServerName, UnixTime};
@@ -22,7 +23,6 @@ use rustls::{ClientConfig, ServerConfig, SupportedCipherSuite, SupportedProtocol
 use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;
-use tls_options::{ClientAuth, Options, Version};
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio_rustls::{TlsAcceptor, TlsConnector, client, server};
 

@@ -3,11 +3,11 @@
 use crate::error::Error;
 use crate::signer;
 use crate::store::{self, KeyEntry};
+use java_config::tls::Options;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::CertificateDer;
 use rustls::sign::CertifiedKey;
 use std::sync::Arc;
-use tls_options::Options;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
 /// Reads the key store; `None` if there is none. It takes the first certificate that has a private

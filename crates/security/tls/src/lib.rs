@@ -28,13 +28,13 @@ mod trust;
 pub use endpoint::{Client, Server, cryptography};
 pub use error::Error;
 pub use expiry::Expiry;
+pub use java_config::tls::{ClientAuth, Format, Online, Options, Password, Store, Version};
 #[doc(hidden)]
 pub use revocation::{ocsp_statuses, revocation_list};
 pub use session::{Now, Session};
 #[doc(hidden)]
 pub use store::{jks_entries, pem_blocks};
 pub use subject::subject;
-pub use tls_options::{ClientAuth, Format, Online, Options, Password, Store, Version};
 pub use tokio_rustls::{client, rustls, server};
 
 use std::io;

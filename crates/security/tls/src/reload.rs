@@ -6,13 +6,13 @@
 
 use crate::error::Error;
 use crate::store;
+use java_config::tls::{Options, Password, Store};
 use std::fs;
 use std::io;
 use std::path::PathBuf;
 use std::sync::{Arc, PoisonError, RwLock, Weak};
 use std::thread;
 use std::time::{Duration, Instant, SystemTime};
-use tls_options::{Options, Password, Store};
 
 /// A value that may be replaced while others use it.
 #[derive(Debug)]

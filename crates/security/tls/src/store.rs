@@ -8,11 +8,11 @@ mod pem;
 mod pkcs12;
 
 use crate::error::Error;
+use java_config::tls::{Format, Password, Store};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
-use tls_options::{Format, Password, Store};
 
 pub use pem::pem_blocks;
 

@@ -12,6 +12,7 @@ use crate::purpose::{self, Misuse, Purpose};
 use crate::revocation::{Revocation, Verdict, judge_by_all};
 use crate::signature::{Key, Method, Refusal, SCHEMES};
 use crate::{path, store};
+use java_config::tls::{Online, Options};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, ServerName, UnixTime};
@@ -23,7 +24,6 @@ use rustls::{
 use std::io;
 use std::path::Path;
 use std::sync::{Arc, Once};
-use tls_options::{Online, Options};
 use webpki::BorrowedCertRevocationList;
 use x509_parser::prelude::{FromDer, X509Certificate};
 

@@ -11,7 +11,7 @@ mod watches;
 use crate::json::{Json, Object};
 use crate::subject::Subject;
 use ::server::Facts;
-use words::Source;
+use four_letter_words::Source;
 
 /// A command.
 #[derive(Clone, Copy, Debug)]

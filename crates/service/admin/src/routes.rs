@@ -14,9 +14,9 @@ use axum::http::{Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{any, get};
 use config::Admin;
+use four_letter_words::NOT_SERVING;
 use std::sync::Arc;
 use web::{Peer, blocking, collect};
-use words::NOT_SERVING;
 
 /// What all requests to the admin server share.
 pub(crate) struct Site {

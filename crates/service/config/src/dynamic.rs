@@ -63,7 +63,7 @@ pub fn static_text(text: &[u8], own: Option<&Server>, dynamic_file: &str) -> Vec
             || client && key.starts_with("clientPort") && key != BACKLOG
             || secure && key.starts_with("secureClientPort")
     };
-    let mut text = properties::without(&java::for_zookeeper(text), goes);
+    let mut text = properties::without(&java_config::for_zookeeper(text), goes);
     properties::end_last_line(&mut text);
     text.extend(properties::write_entry("dynamicConfigFile", dynamic_file).bytes());
     text.push(b'\n');

@@ -4,7 +4,7 @@
 //! other properties are named in a warning, and so are agents and files with more flags. Options that
 //! only tune a JVM are accepted without a warning.
 //!
-//! [`java::words`] has the rules by which such a text is cut into words.
+//! [`java_config::words`] has the rules by which such a text is cut into words.
 
 use std::sync::Arc;
 
@@ -40,7 +40,7 @@ impl Piece {
 }
 
 /// A word of the command line with the place of its beginning.
-pub(crate) type Word = java::Word<At>;
+pub(crate) type Word = java_config::Word<At>;
 
 /// The entries of known properties, and the warnings about other ones.
 #[derive(Default)]
@@ -106,7 +106,7 @@ fn warning_about(option: &str) -> Option<String> {
         .then(|| format!("{option} is not read: pass its -D flags in SERVER_JVMFLAGS"))
 }
 
-pub(crate) const METRICS: &str = "for metrics, see docs/metrics.md";
+pub(crate) const METRICS: &str = "for metrics, see docs/operating/metrics.md";
 
 /// Cuts the pieces into words.
 pub(crate) fn split(pieces: &[Piece]) -> Vec<Word> {
@@ -115,8 +115,10 @@ pub(crate) fn split(pieces: &[Piece]) -> Vec<Word> {
         let known = piece.text.iter().flat_map(|text| text.chars()).map(Some);
         known.chain(unknown).map(|letter| (letter, &piece.at))
     });
-    let words = java::words(&letters.collect::<Vec<_>>()).into_iter();
-    words.map(|java::Word { text, is_whole, at }| Word { text, is_whole, at: at.clone() }).collect()
+    let words = java_config::words(&letters.collect::<Vec<_>>()).into_iter();
+    words
+        .map(|java_config::Word { text, is_whole, at }| Word { text, is_whole, at: at.clone() })
+        .collect()
 }
 
 fn is_quoted(value: &str) -> bool {

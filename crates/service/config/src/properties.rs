@@ -12,8 +12,8 @@ use std::sync::Arc;
 
 use crate::error::{At, Error};
 use crate::keys::{self, Kind};
-use java::Logical;
-pub use java::{end_last_line, without, write_entry};
+use java_config::Logical;
+pub use java_config::{end_last_line, without, write_entry};
 
 /// The largest file that is read; a real `zoo.cfg` has a few KiB.
 pub const FILE_SIZE_MAX_BYTES: usize = 1024 * 1024;
@@ -58,7 +58,7 @@ pub fn read(name: &str, bytes: &[u8]) -> Properties {
         let error = fail(None, wrong, format!("at most {FILE_SIZE_MAX_BYTES} bytes"));
         return Properties { entries: Vec::new(), errors: vec![error] };
     }
-    let letters = match java::decode(bytes) {
+    let letters = match java_config::decode(bytes) {
         Ok(letters) => letters,
         Err(wrong) => {
             let error =
@@ -67,7 +67,7 @@ pub fn read(name: &str, bytes: &[u8]) -> Properties {
         }
     };
     let (mut entries, mut errors) = (Vec::new(), Vec::new());
-    for entry in java::entries(letters.as_str()) {
+    for entry in java_config::entries(letters.as_str()) {
         let line = entry.line;
         if entries.len() == ENTRIES_MAX {
             let wrong = "one entry too many".to_owned();
@@ -113,7 +113,7 @@ pub fn without_secrets(bytes: &[u8]) -> String {
 fn swallowed(entry: &Logical) -> Option<u32> {
     let mut parts = entry.parts();
     let first = parts.next().unwrap_or_default();
-    let (key, _) = java::split(first);
+    let (key, _) = java_config::split(first);
     let is_path = keys::find_in_file(key).is_some_and(|(key, _)| key.kind == Kind::Path);
     let swallows = |part: &str| is_path && part.starts_with(['#', '!']) || is_entry(part);
     let lines = (entry.line + 1..).zip(parts);
@@ -122,7 +122,7 @@ fn swallowed(entry: &Logical) -> Option<u32> {
 
 /// Whether a line sets a known key with `=`.
 fn is_entry(line: &str) -> bool {
-    let (key, _) = java::split(line);
+    let (key, _) = java_config::split(line);
     let separator = line[key.len()..].trim_start_matches([' ', '\t', '\x0c']);
     separator.starts_with('=') && keys::find_in_file(key).is_some()
 }

@@ -3,7 +3,7 @@
 //! `zkServer.sh` runs `zookeeper-env.sh` and then `java.env` from its configuration directory. These
 //! scripts may change any variable. It then starts Java with the flags in `SERVER_JVMFLAGS`,
 //! followed by those in `JVMFLAGS`. If `ZOO_DATADIR_AUTOCREATE_DISABLE` is set, it adds a flag before
-//! them. Kafka's script has variables of its own, and the JVM reads [`java::OPTION_VARIABLES`]. If two
+//! them. Kafka's script has variables of its own, and the JVM reads [`java_config::OPTION_VARIABLES`]. If two
 //! flags set the same property the last one counts, and `zoo.cfg` overrides all.
 //!
 //! Deviation: nothing is run. Plain assignments are read. Where something else could hold `-D`
@@ -19,7 +19,7 @@ use crate::flags::{self, METRICS, Piece};
 use crate::sources::Sources;
 
 use evaluate::Shell;
-use java::{OPTION_VARIABLES, options_as_flags};
+use java_config::{OPTION_VARIABLES, options_as_flags};
 
 /// The scripts that the start script reads in its configuration directory, in their order.
 pub const START_SCRIPTS: [&str; 2] = ["zookeeper-env.sh", "java.env"];

@@ -179,7 +179,7 @@ pub trait MemberEngine:
     }
 
     /// The member's standing in its ensemble; `None` for engines whose members do not compare that.
-    fn relations(&self) -> Option<peers::Relations> {
+    fn relations(&self) -> Option<replication::Relations> {
         None
     }
 

@@ -19,6 +19,7 @@ mod contract;
 mod engines;
 mod journal;
 mod member;
+pub mod migration;
 mod packets;
 mod recent;
 mod recovery;
@@ -38,12 +39,12 @@ pub use engines::{
 };
 pub use journal::{Chore, ChoreDone, JournalFiles, Progress, Recorder, Texts};
 pub use member::{Began, Config, Member, Start};
-pub use peers::{Difference, Relations};
 pub use recent::RecentLimits;
 pub use recovery::{
     Durable, RecoverError, Recovered, RecoveredMember, RecoveredSlots, UNKNOWN_STATE,
     begin_in_memory, read_log, recover, recover_member, recover_slots, recover_telling, reload,
 };
+pub use replication::{Difference, Relations};
 pub use shared::{OneThread, Served, Shared};
 pub use snapshot::{SnapshotOptions, SnapshotTask};
 pub use totem::Figures as RingFigures;

@@ -8,7 +8,7 @@ use crate::recent::{Recent, RecentLimits};
 use crate::snapshot::{SnapshotOptions, SnapshotTask};
 use base::{Lsn, SessionId, Zxid};
 use broadcast::{Item, Log};
-use peers::LOST;
+use replication::LOST;
 use std::path::PathBuf;
 use storage::journal::{Identity, Record, TornTail};
 use storage::{
@@ -95,7 +95,7 @@ pub enum RecoverError {
     },
     /// The engine cannot go on with what it kept.
     #[error(transparent)]
-    Engine(#[from] peers::Corrupt),
+    Engine(#[from] replication::Corrupt),
     /// The engine cannot run with these members.
     #[error("the members make no configuration for this engine: {0}")]
     Members(#[from] raft::ConfigurationError),

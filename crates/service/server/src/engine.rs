@@ -15,7 +15,7 @@ use crate::settings::Settings;
 use base::Time;
 use broadcast::Channel;
 use config::Ensemble;
-use migration::{EngineDirs, MigrateError};
+use node::migration::{EngineDirs, MigrateError};
 use node::{EngineConfig, EngineKind, Member, Output, Shared};
 use std::path::PathBuf;
 use storage::journal::Identity;
@@ -40,7 +40,7 @@ pub enum EngineError {
     Recovering(PathBuf),
     /// The engine cannot run with these members.
     #[error("the server lines make no configuration for this engine: {0}")]
-    Members(#[from] peers::ConfigurationError),
+    Members(#[from] replication::ConfigurationError),
     /// So many members cannot decide.
     #[error("quorate.paxos.writeQuorum: {0}")]
     WriteQuorum(#[from] ::paxos::QuorumError),

@@ -1,8 +1,8 @@
 //! Facts about the process and its machine, for `envi` and the metrics.
 
+use four_letter_words::{Environment, java_arch};
 use rustix::process::{Resource, getrlimit, getuid};
 use std::fs;
-use words::{Environment, java_arch};
 
 /// What `envi` shows. Memory stands where ZooKeeper shows Java's heap: the process's, and the
 /// machine's as the most that there can be. `version` is that of [`crate::Options`].

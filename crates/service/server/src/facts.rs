@@ -15,6 +15,10 @@ use crate::standing::Standing;
 use crate::sync::lock;
 use base::{ConnectionId, SessionId, WallTime, Zxid};
 use config::Config;
+use four_letter_words::{
+    Buckets, Conf, Connection, ConnectionSession, DirectorySizes, Dump, Environment, Interest,
+    Mode, Server, Source, WatchesByPath, WatchesBySession, WatchesSummary, Word,
+};
 use keeper::Stats;
 use metrics::Summary;
 use std::collections::BTreeMap;
@@ -24,14 +28,10 @@ use std::sync::atomic::Ordering;
 use std::time::SystemTime;
 use storage::Disk;
 use wire::OpCode;
-use words::{
-    Buckets, Conf, Connection, ConnectionSession, DirectorySizes, Dump, Environment, Interest,
-    Mode, Server, Source, WatchesByPath, WatchesBySession, WatchesSummary, Word,
-};
 
 /// The answer to a word that the whitelist allows.
 pub(crate) fn answer(service: &Arc<Service>, word: Word, argument: &[u8]) -> String {
-    words::answer(word, argument, &mut Facts::of(service))
+    four_letter_words::answer(word, argument, &mut Facts::of(service))
 }
 
 /// What a running server knows of itself. Its role is that of the moment when this was made;

@@ -50,7 +50,6 @@ mod tickets;
 mod tree_source;
 mod wakes;
 
-pub use ::migration::{Moved, Standing, Survivor};
 pub use audit::write_audit;
 pub use check::check;
 pub use engine::EngineError;
@@ -61,6 +60,7 @@ pub use failure::Failure;
 pub use handle::{Handle, Health, Refusal, Remote};
 pub use migration::{MigrationError, Stopped};
 pub use node::EngineKind;
+pub use node::migration::{Moved, Standing, Survivor};
 pub use restore::RestoreError;
 pub use server::{Options, Recovered, Server, StartError};
 pub use storage::{LockError, StdDisk, StdFile};

@@ -58,7 +58,7 @@ pub struct Options {
     /// Threads that run connections; 0 for as many as there are processors. More are of little use,
     /// because none of them waits for a client, or for long for the disk.
     pub workers: usize,
-    /// The version that `srvr` shows, in the form of [`words::full_version`].
+    /// The version that `srvr` shows, in the form of [`four_letter_words::full_version`].
     pub version: String,
 }
 

@@ -24,13 +24,13 @@ use crate::standing::Standing;
 use crate::sync::{StopOnPanic, lock, must};
 use crate::wakes::Wakes;
 use config::Speaks;
+use four_letter_words::Mode;
 use std::ops::Deref;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, TryLockError};
 use std::time::Duration;
 use tokio::sync::Notify;
 use wire::quorum::Address;
-use words::Mode;
 
 /// The service. Its alignment keeps it on cache lines of its own: every worker reads it all the
 /// time, and should not have to wait because something else beside it in memory is written.

@@ -10,6 +10,7 @@ use crate::tickets;
 use config::{
     Config, DigestAlgorithm, Ensemble, MemberGuests, OwnLogin, SnapshotCompression, Speaks,
 };
+use four_letter_words::{Whitelist, Word};
 use keeper::ThrottleConfig;
 use node::{CheckpointConfig, EngineKind, RecentLimits, SnapshotOptions};
 use sasl::Credentials;
@@ -20,7 +21,6 @@ use std::time::Duration;
 use storage::{Compression, Dirs, LogOptions, ReadOptions, RecoveryOptions};
 use wire::OwnerRules;
 use wire::quorum::Rules;
-use words::{Whitelist, Word};
 
 /// The configuration, and what several parts need of it in another form.
 #[derive(Clone, Debug)]

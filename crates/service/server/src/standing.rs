@@ -6,11 +6,11 @@
 
 use crate::counters::{Counters, millis};
 use base::{NodeId, Time, Zxid};
+use four_letter_words::Mode;
 use metrics::{Metrics, Sizes};
 use node::{PeerState, Relations, Status};
 use std::collections::BTreeMap;
 use trace::{Ensemble as Event, SyncMethod};
-use words::Mode;
 
 /// The member's role and progress at one moment.
 #[derive(Clone, Debug)]
@@ -222,13 +222,13 @@ mod tests {
     use crate::hub::{Hub, SharedHub};
     use crate::published::Published;
     use base::{NodeId, Time, Zxid};
+    use four_letter_words::Mode;
     use node::Shared;
     use std::sync::Arc;
     use std::time::Duration;
     use trace::SyncMethod;
     use tree::Tree;
     use wire::quorum::Membership;
-    use words::Mode;
 
     fn status(role: PeerState, serving: bool, committed: i64) -> Status {
         Status {

@@ -22,6 +22,7 @@ mod owned;
 mod partial;
 mod past;
 mod quota;
+pub mod reconcile;
 mod restore;
 mod reverse;
 mod settings;

@@ -40,23 +40,23 @@ enum Command {
     Serve(serve::Arguments),
     Migrate(migrate::Arguments),
     Recover(recover::Arguments),
-    Backup(backup::Backup),
-    Restore(backup::Restore),
-    Shell(shell::Arguments),
-    Lock(lock::Lock),
-    Elect(lock::Elect),
+    Backup(commands::backup::Backup),
+    Restore(commands::backup::Restore),
+    Shell(commands::shell::Arguments),
+    Lock(commands::lock::Lock),
+    Elect(commands::lock::Elect),
     #[command(hide = true)]
-    Held(lock::Held),
+    Held(commands::lock::Held),
     #[cfg(feature = "registry")]
     Agent(Box<agent::Arguments>),
     #[cfg(not(feature = "registry"))]
     Agent(omitted::Omitted),
-    Ring(rings::Arguments),
+    Ring(commands::group::Arguments),
     #[cfg(feature = "transactions")]
-    Tx(tx::Tx),
+    Tx(commands::tx::Tx),
     #[cfg(not(feature = "transactions"))]
     Tx(omitted::Omitted),
-    Inspect(inspect::Arguments),
+    Inspect(commands::inspect::Arguments),
     Bench(bench::Arguments),
     #[cfg(feature = "simulator")]
     Sim(sim::Arguments),
@@ -86,28 +86,28 @@ fn run(command: Command) -> ExitCode {
         Command::Serve(arguments) => serve::run(&arguments),
         Command::Migrate(arguments) => migrate::run(&arguments),
         Command::Recover(arguments) => recover::run(&arguments),
-        Command::Backup(arguments) => backup::back_up(&arguments),
-        Command::Restore(arguments) => backup::restore(&arguments),
-        Command::Shell(arguments) => shell::run(&arguments),
-        Command::Lock(arguments) => lock::lock(&arguments),
-        Command::Elect(arguments) => lock::elect(&arguments),
-        Command::Held(arguments) => lock::run_held(&arguments),
+        Command::Backup(arguments) => commands::backup::back_up(&arguments),
+        Command::Restore(arguments) => commands::backup::restore(&arguments),
+        Command::Shell(arguments) => commands::shell::run(&arguments),
+        Command::Lock(arguments) => commands::lock::lock(&arguments),
+        Command::Elect(arguments) => commands::lock::elect(&arguments),
+        Command::Held(arguments) => commands::lock::run_held(&arguments),
         #[cfg(feature = "registry")]
         Command::Agent(arguments) => agent::run(*arguments),
         #[cfg(not(feature = "registry"))]
         Command::Agent(_) => omitted::refuse("agent", "registry"),
-        Command::Ring(arguments) => rings::run(&arguments),
+        Command::Ring(arguments) => commands::group::run(&arguments),
         #[cfg(feature = "transactions")]
         Command::Tx(arguments) if arguments.is_server() => {
             let level = sources::variable("QUORATE_LOG");
             let level = level.as_deref().unwrap_or("warn,web=info,tls=info");
-            logging::to_stderr(Some(level), || tx::run(&arguments))
+            logging::to_stderr(Some(level), || commands::tx::run(&arguments))
         }
         #[cfg(feature = "transactions")]
-        Command::Tx(arguments) => tx::run(&arguments),
+        Command::Tx(arguments) => commands::tx::run(&arguments),
         #[cfg(not(feature = "transactions"))]
         Command::Tx(_) => omitted::refuse("tx", "transactions"),
-        Command::Inspect(arguments) => inspect::run(&arguments),
+        Command::Inspect(arguments) => commands::inspect::run(&arguments),
         Command::Bench(arguments) => bench::run(&arguments),
         #[cfg(feature = "simulator")]
         Command::Sim(arguments) => arguments.run(sim::What::Members),

@@ -30,7 +30,7 @@ pub(crate) struct Arguments {
 const AFTER_HELP: &str = "\
 Stop all members first. If several have survived, run --check on each, and recover the one with the
 highest zxid. Empty the data directories of all others before they start again. The old data is
-kept in version-2.moved-N. See \"Recover from a lost quorum\" in docs/ensembles.md.
+kept in version-2.moved-N. See \"Recover from a lost quorum\" in docs/operating/ensembles.md.
 
 Exit codes: 0 done, 1 failure or no confirmation, 2 bad arguments or configuration, 3 the server
 runs, or its data directory cannot be used";

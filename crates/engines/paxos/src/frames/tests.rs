@@ -11,8 +11,8 @@ use crate::value::{Payload, Value};
 use base::{NodeId, Rng, Zxid};
 use broadcast::ReadLevel;
 use bytes::Bytes;
-use peers::frames::{HEADER, frame, frame_len};
-use peers::{Configuration, MEMBERS_MAX, Message as _};
+use replication::frames::{HEADER, frame, frame_len};
+use replication::{Configuration, MEMBERS_MAX, Message as _};
 
 const BALLOT: Ballot = Ballot { round: 9, node: NodeId(3) };
 

@@ -16,7 +16,7 @@ use crate::run::Writer;
 use crate::value::{Payload, Value};
 use base::{Lsn, NodeId, Time, Zxid};
 use broadcast::Output;
-use peers::Configuration;
+use replication::Configuration;
 
 /// A change that the engine proposes by itself, because the members' files ask for it.
 #[derive(Clone, Debug, Hash)]

@@ -12,7 +12,7 @@ use super::Leader;
 use crate::core::Core;
 use base::Time;
 use broadcast::Output;
-use peers::Note;
+use replication::Note;
 
 /// The steps of a readmission, on one connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

@@ -1,4 +1,4 @@
-//! When a read may run: how a leader's heartbeats confirm it ([`peers::Reads`]).
+//! When a read may run: how a leader's heartbeats confirm it ([`replication::Reads`]).
 //!
 //! A round is confirmed by as many voters as can choose a value. Every quorum of promises has one of
 //! them, so no other leader can have chosen anything before the round began.
@@ -9,7 +9,7 @@ use crate::engine::{Paxos, Role};
 use crate::message::Message;
 use base::{Lsn, Time, Zxid};
 use broadcast::{Context, LinkId, Output, ReadLevel};
-use peers::Standing;
+use replication::Standing;
 use std::time::Duration;
 
 /// Who asked when a read may run, and gets the answer.

@@ -17,7 +17,7 @@ use crate::message::{Begin, Message};
 use base::{Lsn, NodeId, Time};
 use broadcast::{LinkId, Output};
 use bytes::Bytes;
-use peers::Window;
+use replication::Window;
 use std::time::Duration;
 use trace::{Ensemble as Event, SyncMethod};
 

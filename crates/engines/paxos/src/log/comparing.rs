@@ -5,7 +5,7 @@ use crate::ballot::Ballot;
 use crate::members::Members;
 use broadcast::{Output, Record};
 use bytes::Bytes;
-use peers::Persisted;
+use replication::Persisted;
 use std::sync::Arc;
 
 impl Log {

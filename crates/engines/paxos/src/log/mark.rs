@@ -6,8 +6,8 @@ use crate::value::{Payload, Value, numbers, read_ballot};
 use base::Zxid;
 use broadcast::Base;
 use bytes::Bytes;
-use peers::Configuration;
-use peers::frames::byte;
+use replication::Configuration;
+use replication::frames::byte;
 
 /// What the order has come to with a slot: enough to say of the next value whether it counts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -88,7 +88,7 @@ impl Mark {
     pub(crate) fn put(&self, out: &mut Vec<u8>) {
         let origin = self.place.origin.unwrap_or_default();
         out.push(u8::from(self.place.origin.is_some()));
-        peers::frames::put_words(out, &[self.slot, origin.round, origin.node.0]);
+        replication::frames::put_words(out, &[self.slot, origin.round, origin.node.0]);
     }
 
     pub(crate) fn read(bytes: &mut &[u8], at: Zxid) -> Result<Mark, &'static str> {

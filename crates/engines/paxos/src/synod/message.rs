@@ -1,12 +1,14 @@
 //! What members say to each other and write down, and both as bytes.
 //!
-//! [`peers::frames`] says how a frame looks. Its body begins with the kind of the message or record.
+//! [`replication::frames`] says how a frame looks. Its body begins with the kind of the message or record.
 //! A ballot is two numbers, its round and its proposer; a value stands behind its length.
 
 use crate::Ballot;
 use base::NodeId;
 use bytes::{BufMut, Bytes};
-use peers::frames::{body, byte, bytes, flags, frame, frame_len, put_bytes, put_words, words};
+use replication::frames::{
+    body, byte, bytes, flags, frame, frame_len, put_bytes, put_words, words,
+};
 
 /// The vote of an acceptor: the last one that it has cast.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -85,7 +87,7 @@ impl Message {
     }
 
     /// Reads one frame. The value is a slice of it, not a copy. Where frames come as a stream,
-    /// [`peers::frames::frame_len`] with [`BODY_SIZE_MAX`] finds their ends.
+    /// [`replication::frames::frame_len`] with [`BODY_SIZE_MAX`] finds their ends.
     ///
     /// # Errors
     /// If these bytes are not one whole message, with the reason. They come from no member then, or

@@ -6,7 +6,7 @@ use crate::message::Message;
 use crate::status::Role;
 use base::NodeId;
 use broadcast::LinkId;
-use peers::Message as _;
+use replication::Message as _;
 
 #[track_caller]
 fn is_refused(room: &mut Room, link: LinkId, with: &str) {

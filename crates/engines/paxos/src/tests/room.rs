@@ -15,7 +15,7 @@ use base::{NodeId, Rng, Time};
 use broadcast::{Channel, Item, Output, Record};
 use bytes::Bytes;
 use check::Truth;
-use peers::Message as _;
+use replication::Message as _;
 use std::collections::BTreeMap;
 use std::time::Duration;
 

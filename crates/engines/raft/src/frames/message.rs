@@ -21,7 +21,7 @@ use crate::log::Entry;
 use base::{NodeId, Zxid};
 use broadcast::ReadLevel;
 use bytes::Bytes;
-use peers::Configuration;
+use replication::Configuration;
 
 /// One message of the protocol.
 #[derive(Clone, Debug, PartialEq, Eq)]

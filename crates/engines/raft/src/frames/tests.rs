@@ -6,8 +6,8 @@ use crate::tests::of;
 use base::{NodeId, Rng, Zxid};
 use broadcast::ReadLevel;
 use bytes::Bytes;
-use peers::Message as _;
-use peers::frames::frame_len;
+use replication::Message as _;
+use replication::frames::frame_len;
 use std::sync::Arc;
 
 fn all() -> Vec<Message> {

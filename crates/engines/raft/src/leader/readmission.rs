@@ -12,7 +12,7 @@ use crate::core::Core;
 use crate::log::{Entry, Payload};
 use crate::progress::Readmission;
 use broadcast::Output;
-use peers::Note;
+use replication::Note;
 
 impl Leader {
     /// Notes what the connected members say of their votes.

@@ -1,4 +1,4 @@
-//! When a read may run: how a leader's heartbeats confirm it ([`peers::Reads`]).
+//! When a read may run: how a leader's heartbeats confirm it ([`replication::Reads`]).
 
 use super::Leader;
 use crate::core::Core;
@@ -6,7 +6,7 @@ use crate::engine::{Raft, Role};
 use crate::frames::Message;
 use base::{Lsn, Time, Zxid};
 use broadcast::{Context, LinkId, Output, ReadLevel};
-use peers::Standing;
+use replication::Standing;
 use std::time::Duration;
 
 /// Who asked when a read may run, and gets the answer.

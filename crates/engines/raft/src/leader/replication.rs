@@ -157,6 +157,6 @@ fn encode(core: &Core, prev: u64, prev_term: u64) -> Shared {
     let size: usize = entries().map(Entry::size).sum();
     let words = [core.term, prev, prev_term, core.log.committed()];
     let mut frame = Vec::with_capacity(size + frames::HEADER + frames::APPEND_OVERHEAD);
-    peers::frames::frame(&mut frame, |out| frames::put_append(out, words, entries()));
+    replication::frames::frame(&mut frame, |out| frames::put_append(out, words, entries()));
     Shared { prev, last: prev + count as u64, size, frame: frame.into() }
 }

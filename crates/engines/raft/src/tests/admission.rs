@@ -7,7 +7,7 @@ use crate::{Config, Durable, PEERS, Raft};
 use ::room::Disk;
 use base::{Machine, NodeId, Rng, Time};
 use broadcast::{Input, LinkId, Output, ReadLevel, View};
-use peers::Message as _;
+use replication::Message as _;
 
 /// Members that store their identity; none is started.
 pub(super) fn prepared(voters: &[u64]) -> Room {

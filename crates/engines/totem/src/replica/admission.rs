@@ -1,4 +1,4 @@
-//! Follows this member's admission ([`peers::Admission`]), and the members that the files list.
+//! Follows this member's admission ([`replication::Admission`]), and the members that the files list.
 //!
 //! A lost member needs no step of its own to vote again. An epoch begins only with a quorum of
 //! members that are not lost, and when all of its members have the whole history on their disks.
@@ -8,7 +8,7 @@ use super::message::Said;
 use super::{Replica, tell};
 use base::{NodeId, Time};
 use broadcast::Output;
-use peers::{Configuration, Profile, Relations, Search};
+use replication::{Configuration, Profile, Relations, Search};
 use std::sync::Arc;
 use trace::Ensemble;
 

@@ -105,7 +105,7 @@ impl Replica {
 
     /// Sends a request or a reply, whichever side has dialled the connection.
     pub(super) fn send_letter(&mut self, link: LinkId, letter: Letter, out: &mut Vec<Output>) {
-        let is_reversed = peers::Message::is_asked(&letter) == link.is_accepted();
+        let is_reversed = replication::Message::is_asked(&letter) == link.is_accepted();
         let letter = if is_reversed { Letter::Reversed(Box::new(letter)) } else { letter };
         self.links.send(link, &letter, Lsn::ZERO, out);
     }

@@ -3,7 +3,7 @@
 use crate::config;
 use base::NodeId;
 use broadcast::{Addresses, Base, Log, Slot};
-use peers::Configuration;
+use replication::Configuration;
 
 /// The settings of a replica. They do not change while it runs.
 #[derive(Clone, Debug)]
@@ -18,7 +18,7 @@ pub struct Config {
     /// that are there, without itself, so that it cannot found an ensemble of its own.
     pub initial: Configuration,
     /// Times and sizes of connections and of the log in memory.
-    pub limits: peers::Limits,
+    pub limits: replication::Limits,
     /// Times of the ring.
     pub timing: config::Timing,
     /// Settings that can never differ between members, in the form `name=value`: members that differ
@@ -51,7 +51,7 @@ impl Config {
         // Connections lose nothing, and take large packets.
         let defaults = config::Limits::default();
         let sizes = config::Limits { datagram: 64 << 10, window: 4 << 20, ..defaults };
-        let (limits, timing) = (peers::Limits::default(), config::Timing::default());
+        let (limits, timing) = (replication::Limits::default(), config::Timing::default());
         let (alike, transport) = (Vec::new(), Transport::Connections);
         Config { me, cluster, listen, initial, limits, timing, alike, sizes, transport }
     }

@@ -8,7 +8,7 @@ use crate::replica::config::EPOCH;
 use crate::ring_id::RingId;
 use base::{Lsn, NodeId, Time, Zxid};
 use broadcast::{Output, Record, View};
-use peers::log::{Entry, Payload};
+use replication::log::{Entry, Payload};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use trace::Ensemble;
@@ -93,7 +93,7 @@ impl Replica {
             runs: self.runs(),
             is_lost: self.is_lost,
             fetches: self.fetching.is_some(),
-            configuration: peers::Configuration::clone(self.log.configuration().1),
+            configuration: replication::Configuration::clone(self.log.configuration().1),
         };
         self.tell_all(now, &Said::Report(report));
     }
@@ -258,7 +258,7 @@ impl Replica {
         }
         if share < self.log.committed() {
             self.say(View::WithoutQuorum, out);
-            return drop(peers::diverged(share + 1, self.log.committed_at(), out));
+            return drop(replication::diverged(share + 1, self.log.committed_at(), out));
         }
         self.log.cut(share + 1, &mut self.journal, out);
         self.allow(now, out);
@@ -372,7 +372,7 @@ impl Replica {
     }
 
     /// The service wants these members: what it has applied, or a state that it took, names them.
-    pub fn reconfigure(&mut self, target: peers::Configuration) {
+    pub fn reconfigure(&mut self, target: replication::Configuration) {
         self.wanted = Some(target);
     }
 
@@ -396,7 +396,7 @@ impl Replica {
         }
         // From the next configuration on the new voters must agree, too, so enough of them must be there
         // and have all of this. The service could not ask for that: who is there is not part of the order.
-        let is_possible = |next: &peers::Configuration| {
+        let is_possible = |next: &replication::Configuration| {
             next.is_quorum(|node| epoch.members.contains(&node)) && **configuration != *next
         };
         let next = if configuration.is_joint() {

@@ -1,14 +1,14 @@
-//! The messages of replicas as bytes. [`peers::frames`] says how a frame on a connection looks.
+//! The messages of replicas as bytes. [`replication::frames`] says how a frame on a connection looks.
 
 use super::message::{Letter, Members, Report, Said, State};
 use base::{NodeId, Zxid};
 use broadcast::{Items, Slot};
 use bytes::{BufMut, Bytes};
-use peers::frames::{
+use replication::frames::{
     SHORT, body, byte, bytes, flags, frame, put_bytes, put_words, short_word, words,
 };
-use peers::log::Entry;
-use peers::{Configuration, Greeting};
+use replication::log::Entry;
+use replication::{Configuration, Greeting};
 
 type Read<T> = Result<T, &'static str>;
 
@@ -93,7 +93,7 @@ pub(crate) fn begin_proposed(out: &mut Vec<u8>, epoch: u64) {
 /// If a message is another one when it is written and read again.
 #[doc(hidden)]
 pub fn reread(data: &[u8]) {
-    use peers::Message;
+    use replication::Message;
     if let Ok(said) = Said::decode(&Bytes::copy_from_slice(data)) {
         assert_eq!(Said::decode(&said.encode()), Ok(said));
     }
@@ -256,7 +256,7 @@ impl Letter {
     }
 }
 
-impl peers::Message for Letter {
+impl replication::Message for Letter {
     const VERSION: u16 = 3;
 
     fn put(&self, out: &mut Vec<u8>) {

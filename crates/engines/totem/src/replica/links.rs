@@ -7,7 +7,7 @@ use crate::message::Message;
 use base::{Lsn, Machine, NodeId, Time};
 use broadcast::{LinkId, Output, View};
 use bytes::Bytes;
-use peers::{Configuration, Next};
+use replication::{Configuration, Next};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use trace::Ensemble;

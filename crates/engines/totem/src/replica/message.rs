@@ -3,8 +3,8 @@
 use base::{NodeId, Zxid};
 use broadcast::Items;
 use bytes::Bytes;
-use peers::Configuration;
-use peers::log::Entry;
+use replication::Configuration;
+use replication::log::Entry;
 
 /// What all members of a ring get in the same order.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -78,7 +78,7 @@ impl Report {
 /// What one member sends to another on a connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Letter {
-    /// Greetings: see [`peers::Message`].
+    /// Greetings: see [`replication::Message`].
     Hello {
         version: u16,
         cluster: u64,

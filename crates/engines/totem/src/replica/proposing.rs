@@ -9,7 +9,7 @@ use crate::{Guarantee, contract};
 use base::{Machine, NodeId, Time};
 use broadcast::{Context, Items, Output, Proposal};
 use bytes::Bytes;
-use peers::log::Payload;
+use replication::log::Payload;
 
 impl Replica {
     /// Proposes what the service wants. Without an epoch it is void, and the service proposes it again

@@ -13,8 +13,8 @@ use super::{Replica, Timer};
 use base::{NodeId, Time};
 use broadcast::{LinkId, Output, View};
 use bytes::Bytes;
-use peers::Configuration;
-use peers::log::{Entry, Log};
+use replication::Configuration;
+use replication::log::{Entry, Log};
 use std::sync::Arc;
 
 /// A state that is being received, and where the log will go on behind it.

@@ -4,7 +4,7 @@ use super::Replica;
 use super::epochs::Phase;
 use crate::ring_id::RingId;
 use base::{NodeId, Zxid};
-use peers::Configuration;
+use replication::Configuration;
 
 /// What a member does now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -17,7 +17,7 @@ use crate::contract;
 use base::{Lsn, Machine, NodeId, Time};
 use broadcast::{Addresses, Channel, LinkId, Output};
 use bytes::Bytes;
-use peers::Message;
+use replication::Message;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The port for UDP. It has the same address as that for connections.
@@ -95,7 +95,7 @@ impl Replica {
     /// Opens the ports. Those that are open stay as they are.
     pub(super) fn listen(&self, out: &mut Vec<Output>) {
         let listen = |channel| Output::Listen { channel, addresses: self.config.listen.clone() };
-        out.push(listen(peers::PEERS));
+        out.push(listen(replication::PEERS));
         if self.config.transport != Transport::Connections {
             out.push(listen(DATAGRAMS));
         }

@@ -6,8 +6,8 @@
 //! When a node is gone, nobody can tell whether a program has ended or has lost its session. So its
 //! instance is critical first, and the registry doubts that if too many are lost at once.
 
+use crate::bridge::{Plan, Target};
 use base::{Time, WallTime};
-use bridge::{Plan, Target};
 use registry::model::{Check, Key, Node, Service, Status, Value};
 use registry::view::Instance;
 use registry::{Output, Registry};

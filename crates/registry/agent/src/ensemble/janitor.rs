@@ -4,7 +4,7 @@
 
 use super::operations::unsigned;
 use super::{Ensemble, PAUSE, Trouble};
-use keys::Layout;
+use consul::kv::Layout;
 use quorate_client::{Client, Error, if_there};
 use std::collections::BTreeSet;
 use std::time::Duration;

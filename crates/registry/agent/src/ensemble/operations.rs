@@ -2,7 +2,7 @@
 
 use super::{Ensemble, Trouble};
 use consul::Wait;
-use keys::{Node, Operation, Outcome, Plan, Read, View, Write};
+use consul::kv::{Node, Operation, Outcome, Plan, Read, View, Write};
 use quorate_client::{Bytes, Call, Client, Error, Mode, OpResult, Stat, Transaction, if_there};
 use tokio::time::Instant;
 

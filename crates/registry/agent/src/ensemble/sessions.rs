@@ -3,8 +3,8 @@
 use super::operations::{PIPELINE_MAX, unsigned};
 use super::{Ensemble, PAUSE, Trouble};
 use crate::start::new_id;
+use consul::kv::{Layout, Operation, Session};
 use consul::{Wait, Which};
-use keys::{Layout, Operation, Session};
 use quorate_client::{Bytes, Client, Error, Mode, Transaction, if_there};
 use registry::model::{Key, Status, Value};
 use registry::{Registry, Topic};

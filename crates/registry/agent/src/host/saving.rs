@@ -3,7 +3,7 @@
 use super::Host;
 use crate::clock::wall_time;
 use crate::store::Store;
-use checks::Definition;
+use health::Definition;
 use std::io;
 use std::time::Duration;
 

@@ -2,10 +2,10 @@
 
 use super::{Form, Stored, Task, VALUE_MAX, bad, empty, indexed, too_large, usable};
 use crate::contract::{Answer, Request};
+use crate::kv::{Failure, Operation, Outcome};
 use crate::site::Site;
 use crate::stored::shapes::KeyShape;
 use bytes::Bytes;
-use keys::{Failure, Operation, Outcome};
 use std::borrow::Cow;
 
 pub(super) fn read(request: &Request<'_>, key: &str, _site: &Site) -> Result<(Task, Form), Answer> {

@@ -3,11 +3,11 @@
 use super::{Form, Stored, Task, Which, bad, indexed};
 use crate::body::Fields;
 use crate::contract::{Answer, Request};
+use crate::kv::Session;
 use crate::refusal::Refusal;
 use crate::site::Site;
 use crate::span;
 use crate::stored::shapes::SessionShape;
-use keys::Session;
 use serde::Serialize;
 use std::time::Duration;
 

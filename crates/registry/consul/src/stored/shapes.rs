@@ -1,8 +1,8 @@
 //! The JSON of keys and sessions. Fields and their order are Consul's.
 
+use crate::kv::{Entry, Session};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use keys::{Entry, Session};
 use serde::Serialize;
 
 /// A key.

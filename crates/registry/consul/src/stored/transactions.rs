@@ -4,13 +4,13 @@ use super::{Form, Stored, Task, VALUE_MAX, led, usable};
 use crate::api::json;
 use crate::body::Fields;
 use crate::contract::{Answer, Request};
+use crate::kv::{Operation, Outcome};
 use crate::refusal::Refusal;
 use crate::site::Site;
 use crate::stored::shapes::KeyShape;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use keys::{Operation, Outcome};
 use serde::Serialize;
 
 /// What came out. One of both is null.
@@ -112,7 +112,7 @@ fn operation(verb: &str, key: String, mut rest: Fields) -> Result<Operation, Ref
 impl Stored {
     /// Answers a transaction.
     pub(super) fn transaction(&self, outcome: &Outcome) -> Answer {
-        let failed = |(place, failure): &(usize, keys::Failure)| Failed {
+        let failed = |(place, failure): &(usize, crate::kv::Failure)| Failed {
             op_index: *place,
             what: failure.to_string(),
         };

@@ -1,9 +1,9 @@
 //! Requests about keys, sessions and locks: what they ask of the ensemble, and how it is answered.
 
 use super::{Agent, header, text};
+use crate::kv::{Entry, Failure, Operation, Outcome, Session};
 use crate::{Answer, Request, Stored, Task, Wait, Which};
 use base::Time;
-use keys::{Entry, Failure, Operation, Outcome, Session};
 use std::time::Duration;
 
 fn read(method: &str, target: &str, body: &str) -> Result<Stored, Answer> {

@@ -2,7 +2,7 @@
 
 use super::{check, check_briefly, check_within, secure, serve, tls};
 use bytes::Bytes;
-use checks::{Finding, Kind, Tls};
+use health::{Finding, Kind, Tls};
 use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
 use hyper::header::{HeaderMap, HeaderValue};

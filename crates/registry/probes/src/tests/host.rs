@@ -3,7 +3,7 @@
 use super::{http, serve};
 use crate::{Trust, run};
 use base::{Machine, Rng, Time};
-use checks::{Accepted, Checks, Config, Finding, Input, Output, RunId};
+use health::{Accepted, Checks, Config, Finding, Input, Output, RunId};
 use registry::model::Status;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -75,9 +75,9 @@ async fn checks_run_again_and_again() {
     };
     let definition = super::definition(super::sockets::tcp(address, None), Duration::from_secs(9));
     let accept = |definition| {
-        Accepted::new(definition, checks::Origin::Caller, false).expect("it is in order")
+        Accepted::new(definition, health::Origin::Caller, false).expect("it is in order")
     };
-    let every_second = checks::Definition { interval: Duration::from_secs(1), ..definition };
+    let every_second = health::Definition { interval: Duration::from_secs(1), ..definition };
     host.give(Input::Defined(accept(every_second.clone())));
     while host.found.len() < 2 {
         host.step().await;
@@ -90,7 +90,7 @@ async fn checks_run_again_and_again() {
         drop(stream);
     });
     let kind = http::get(format!("http://{}/", silent.await));
-    host.give(Input::Defined(accept(checks::Definition { kind, ..every_second })));
+    host.give(Input::Defined(accept(health::Definition { kind, ..every_second })));
     while host.runs.is_empty() {
         host.step().await;
     }

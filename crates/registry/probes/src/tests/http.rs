@@ -1,7 +1,7 @@
 //! Answers by HTTP: each status, redirections, and all that a broken server can do.
 
 use super::{check, check_briefly, check_within, closed, secure, serve, tls};
-use checks::{Finding, Kind, Tls};
+use health::{Finding, Kind, Tls};
 use registry::model::Status;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};

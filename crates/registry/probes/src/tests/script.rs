@@ -2,7 +2,7 @@
 
 use super::{check, check_briefly, check_within};
 use crate::Trust;
-use checks::{Finding, Kind};
+use health::{Finding, Kind};
 use registry::model::{OUTPUT_MAX, Status};
 use std::path::Path;
 use std::time::{Duration, Instant};

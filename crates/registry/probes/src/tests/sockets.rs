@@ -1,7 +1,7 @@
 //! Bare connections, TLS and datagrams.
 
 use super::{check, check_briefly, check_within, closed, secure, serve, tls};
-use checks::{Kind, Tls};
+use health::{Kind, Tls};
 use registry::model::Status;
 use std::net::SocketAddr;
 use std::time::Duration;

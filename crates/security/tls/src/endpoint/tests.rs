@@ -2,6 +2,7 @@
 
 use super::{Client, Server};
 use crate::session::Session;
+use java_config::tls::{ClientAuth, Format, Online, Options, Password, Store, Version};
 use rcgen::{
     BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair, date_time_ymd,
 };
@@ -10,7 +11,6 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tempfile::TempDir;
-use tls_options::{ClientAuth, Format, Online, Options, Password, Store, Version};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex};
 
 const HERE: std::net::IpAddr = std::net::IpAddr::V4(std::net::Ipv4Addr::LOCALHOST);

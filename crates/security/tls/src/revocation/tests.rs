@@ -16,6 +16,7 @@ use crate::signer::element;
 use crate::{Client, Server, ocsp_statuses, revocation_list};
 use der::asn1::{AnyRef, BitStringRef, GeneralizedTime, Null, ObjectIdentifier, OctetStringRef};
 use der::{Decode, Encode, Tag};
+use java_config::tls::{Online, Options};
 use proptest::prelude::{any, prop, proptest};
 use rcgen::{
     CertificateParams, CertificateRevocationListParams, CrlDistributionPoint,
@@ -29,7 +30,6 @@ use std::net::{Ipv4Addr, TcpListener};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
-use tls_options::{Online, Options};
 
 type Change<'a> = &'a dyn Fn(&mut Data<'_>);
 

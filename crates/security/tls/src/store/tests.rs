@@ -4,9 +4,9 @@ use super::{Contents, jks, pem, pkcs12, read};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use expect_test::expect;
+use java_config::tls::{Format, Password, Store};
 use proptest::prelude::{any, prop, proptest};
 use std::path::{Path, PathBuf};
-use tls_options::{Format, Password, Store};
 use x509_parser::prelude::{FromDer, X509Certificate};
 
 fn testdata(name: &str) -> PathBuf {

@@ -2,8 +2,8 @@
 
 use super::server::statistics as server_statistics;
 use crate::json::{Json, Object};
+use four_letter_words::{Connection, Interest, Source, java_address};
 use server::Facts;
-use words::{Connection, Interest, Source, java_address};
 
 pub(super) fn full(facts: &mut Facts) -> Object {
     listed(Object::default(), &facts.connections(), one)

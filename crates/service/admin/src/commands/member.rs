@@ -2,9 +2,9 @@
 
 use super::Asked;
 use crate::json::Object;
+use four_letter_words::{Mode, Source};
 use server::Facts;
 use wire::quorum::{PeerState, PeerType, Server, Status};
-use words::{Mode, Source};
 
 pub(super) fn leader(facts: &mut Facts) -> Object {
     let Some(status) = among_others(facts) else {

@@ -2,8 +2,8 @@
 
 use super::Asked;
 use crate::json::{Json, Object};
+use four_letter_words::{NOT_SERVING, Source};
 use metrics::Value;
-use words::{NOT_SERVING, Source};
 
 pub(super) fn environment(asked: &mut Asked<'_>) -> Object {
     let text = server::environment(&asked.subject.about().version).to_string();

@@ -1,10 +1,10 @@
 //! What the server is and has done: configuration, statistics, sessions, digests, snapshots.
 
 use crate::json::{Json, Object};
+use four_letter_words::{Mode, Sessions, Source};
 use metrics::Sizes;
 use server::Facts;
 use std::time::UNIX_EPOCH;
-use words::{Mode, Sessions, Source};
 
 pub(super) fn configuration(facts: &mut Facts) -> Object {
     let conf = facts.conf();

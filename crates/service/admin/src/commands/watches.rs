@@ -1,8 +1,8 @@
 //! Watches of data.
 
 use crate::json::Object;
+use four_letter_words::Source;
 use server::Facts;
-use words::Source;
 
 pub(super) fn summary(facts: &mut Facts) -> Object {
     let summary = facts.watches_summary();

@@ -2,8 +2,8 @@
 
 use crate::model::{BetweenServers, Certificates, Listen, Tls};
 use crate::settings::Settings;
+use java_config::tls::{ClientAuth, Format, Online, Options, Password, Store, Version};
 use std::path::PathBuf;
-use tls_options::{ClientAuth, Format, Online, Options, Password, Store, Version};
 
 /// Makes the settings. `listen` is the second port for clients, if there is one.
 pub(super) fn tls(settings: &mut Settings, listen: Option<Listen>, has_others: bool) -> Tls {

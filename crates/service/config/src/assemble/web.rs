@@ -6,7 +6,7 @@ use super::tls;
 use crate::keys::{self, Disposition, Key};
 use crate::model::{Admin, Certificates, Encryption, HttpAccess, MetricsPort, Web};
 use crate::settings::Settings;
-use tls_options::{ClientAuth, Options, Version};
+use java_config::tls::{ClientAuth, Options, Version};
 
 pub(super) fn web(settings: &mut Settings) -> Web {
     let access = HttpAccess {

@@ -9,7 +9,7 @@ use wire::quorum::Membership;
 use super::Outside;
 use crate::error::{At, Error};
 use crate::settings::Settings;
-use java::Letters;
+use java_config::Letters;
 
 /// This server's id. If both the file `myid` and the command line have one, they must agree.
 pub(super) fn my_id(
@@ -20,7 +20,7 @@ pub(super) fn my_id(
     let path = data_dir.join(MY_ID_FILE);
     let text = match (outside.read)(&path) {
         Ok(bytes) => {
-            let text = bytes.map(|bytes| java::decode(&bytes).map(Letters::into_plain));
+            let text = bytes.map(|bytes| java_config::decode(&bytes).map(Letters::into_plain));
             text.transpose().map_err(|wrong| wrong.to_string())
         }
         Err(wrong) => Err(wrong),

@@ -1,8 +1,8 @@
 //! The settings of TLS: which ports speak it, and the certificates for clients and between servers.
 
 use super::Listen;
+use java_config::tls::Options;
 use std::time::Duration;
-use tls_options::Options;
 
 /// The settings of TLS: for clients and between servers.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -4,7 +4,7 @@ use expect_test::{Expect, expect};
 use proptest::prelude::*;
 
 use super::*;
-use java::trim;
+use java_config::trim;
 
 fn check(bytes: &[u8], expected: Expect) {
     let read = read("zoo.cfg", bytes);

@@ -89,10 +89,10 @@ fn what_has_no_effect_is_named() {
     let loaded = load(&environment, &[(JAVA_ENV, "JMXPORT=9999")]).expect("valid");
     let warnings: String = loaded.warnings.iter().map(|warning| format!("{warning}\n")).collect();
     expect![[r#"
-        /conf/java.env line 1: JMXPORT is ignored, because there is no JMX; for metrics, see docs/metrics.md
+        /conf/java.env line 1: JMXPORT is ignored, because there is no JMX; for metrics, see docs/operating/metrics.md
         KAFKA_OPTS: not read: if its flags are meant for this server, pass them in SERVER_JVMFLAGS
         JAVA_OPTS: not read: if its flags are meant for this server, pass them in SERVER_JVMFLAGS
-        SERVER_JVMFLAGS: -javaagent:/jmx.jar is not loaded, because there is no JVM; for metrics, see docs/metrics.md
+        SERVER_JVMFLAGS: -javaagent:/jmx.jar is not loaded, because there is no JVM; for metrics, see docs/operating/metrics.md
         SERVER_JVMFLAGS: @/more is not read: pass its -D flags in SERVER_JVMFLAGS
     "#]].assert_eq(&warnings);
 }

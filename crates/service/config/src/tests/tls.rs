@@ -4,7 +4,7 @@ use super::*;
 use std::path::PathBuf;
 
 use crate::{BetweenServers, Speaks};
-use tls_options::{Online, Version};
+use java_config::tls::{Online, Version};
 
 const STORES: &str = "ssl.keyStore.location=/k.p12\nssl.trustStore.location=/t.pem\n";
 

@@ -16,7 +16,7 @@ use super::{Beginning, MemberEngine, shown};
 use base::{Machine, NodeId, Rng, Time, Zxid};
 use broadcast::{Addresses, Input, LinkId, Log, Order, Output, Slot};
 use keeper::Members;
-use peers::{Configuration, ConfigurationError, Profile, Relations};
+use replication::{Configuration, ConfigurationError, Profile, Relations};
 use std::collections::BTreeMap;
 use std::fmt;
 use trace::{Ensemble, Event};

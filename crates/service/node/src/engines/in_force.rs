@@ -1,7 +1,7 @@
 //! Finds the membership that a member shows: from its tree, its file and its engine's log.
 
 use base::NodeId;
-use peers::Configuration;
+use replication::Configuration;
 use wire::quorum::{Membership, PeerType};
 
 /// Whether an entry has brought a later membership than the file has. The member may have been down
@@ -64,7 +64,7 @@ pub(super) fn of_engine(
 mod tests {
     use super::of_engine;
     use base::NodeId;
-    use peers::Configuration;
+    use replication::Configuration;
     use wire::quorum::Membership;
 
     #[test]

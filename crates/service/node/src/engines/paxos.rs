@@ -7,7 +7,7 @@ use base::{NodeId, Rng, Time, Zxid};
 use broadcast::{Item, LinkId, Log, Output, Slot};
 use bytes::Bytes;
 use paxos::{Config, Paxos, Role};
-use peers::{Configuration, ConfigurationError, Profile, Relations};
+use replication::{Configuration, ConfigurationError, Profile, Relations};
 use wire::quorum::{Membership, Server};
 
 /// The configuration of a member over Paxos.
@@ -105,7 +105,7 @@ impl Led for Paxos {
 }
 
 /// Paxos' log while no member runs. All of its votes count as chosen, so members may each move their
-/// own data only if all have the same: see `docs/migration.md`.
+/// own data only if all have the same: see `docs/operating/migration.md`.
 pub(super) struct Stopped;
 
 impl StoppedLog for Stopped {

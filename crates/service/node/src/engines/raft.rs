@@ -5,8 +5,8 @@ use super::{Beginning, MemberEngine, StartEngine, StoppedLog, last_entry};
 use crate::recovery::RecoverError;
 use base::{NodeId, Rng, Time, Zxid};
 use broadcast::{LinkId, Log, Output};
-use peers::{Configuration, Profile, Relations};
 use raft::{Config, ConfigurationError, Raft, Role};
+use replication::{Configuration, Profile, Relations};
 use wire::quorum::{Membership, Server};
 
 /// The configuration of a member over Raft.

@@ -5,7 +5,7 @@ use super::{Beginning, MemberEngine, StartEngine, StoppedLog, last_entry};
 use crate::recovery::RecoverError;
 use base::{NodeId, Rng, Time, Zxid};
 use broadcast::{LinkId, Log, Order, Output};
-use peers::{Configuration, ConfigurationError, Profile, Relations};
+use replication::{Configuration, ConfigurationError, Profile, Relations};
 use std::collections::BTreeMap;
 use totem::replica::{Config, EPOCH, HISTORY, RING, Replica, Role};
 use wire::quorum::{Membership, Server};

@@ -17,7 +17,7 @@ impl<S: Shared> Member<S> {
     /// The member's standing in its ensemble: its identity, and the settings that differ. `None`
     /// on a standalone server.
     #[must_use]
-    pub fn relations(&self) -> Option<peers::Relations> {
+    pub fn relations(&self) -> Option<replication::Relations> {
         self.engine.relations()
     }
 

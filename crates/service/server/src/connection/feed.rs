@@ -8,12 +8,12 @@ use crate::hub::Hub;
 use crate::service::Service;
 use crate::sync::lock;
 use base::{SessionId, Zxid};
+use four_letter_words::{TELNET_INTERRUPT, Word};
 use keeper::{Connection, Desk, Frame, Frames, Submissions, WatchSource, Watches};
 use metrics::Metrics;
 use std::cell::RefCell;
 use std::net::SocketAddr;
 use std::sync::MutexGuard;
-use words::{TELNET_INTERRUPT, Word};
 
 thread_local! {
     static SUBMISSIONS: RefCell<Submissions> = RefCell::default();
@@ -240,7 +240,7 @@ fn is_word(head: [u8; 4]) -> bool {
     head == TELNET_INTERRUPT || Word::parse(&head).is_some()
 }
 
-fn word(head: [u8; 4], bytes: &[u8], whitelist: &words::Whitelist) -> (usize, Cut) {
+fn word(head: [u8; 4], bytes: &[u8], whitelist: &four_letter_words::Whitelist) -> (usize, Cut) {
     let Some(word) = Word::parse(&head) else { return (0, Cut::Refused) };
     // The refusal does not wait for an argument.
     let end = head.len() + if whitelist.allows(word) { word.argument_size() } else { 0 };

@@ -11,6 +11,7 @@ use crate::listener::Quiet;
 use crate::service::{Seat, Service};
 use crate::sync::lock;
 use config::Config;
+use four_letter_words::Word;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -20,7 +21,6 @@ use tls::rustls;
 use tokio::net::TcpStream;
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::time::timeout;
-use words::Word;
 
 /// What the handshakes of all clients share.
 pub(crate) struct Handshakes {

@@ -7,9 +7,9 @@ use crate::peers::Queued;
 use base::{NodeId, Time, Zxid};
 use broadcast::LinkId;
 use keeper::Submissions;
+use keyring::Refused;
 use metrics::{Metrics, RingGauges, Sets, Summaries};
 use node::{PeerState, RingFigures};
-use sealing::Refused;
 use std::time::Duration;
 
 impl Driver {

@@ -4,7 +4,7 @@ use super::EngineError;
 use crate::settings::Settings;
 use broadcast::Addresses;
 use config::Ensemble;
-use peers::{Lease, Limits};
+use replication::{Lease, Limits};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use wire::quorum::{Address, Membership, Rules};

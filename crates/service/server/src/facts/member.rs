@@ -3,11 +3,11 @@
 use super::Facts;
 use crate::standing::Standing;
 use base::{SessionId, Time};
+use four_letter_words::{Buckets, MemberConf, Mode, Sessions};
 use keeper::{Expiry, Keeper};
 use metrics::{LeaderGauges, Sizes};
 use node::Status;
 use wire::quorum::{PeerAddress, PeerType};
-use words::{Buckets, MemberConf, Mode, Sessions};
 
 impl Facts {
     /// What the server is for clients, for words that are answered only while it serves some.

@@ -12,7 +12,7 @@ use base::NodeId;
 use broadcast::{Addresses, Channel, LinkId};
 use bytes::Bytes;
 use datagrams::{Event, Figures, Options, Port};
-use sealing::Keyring;
+use keyring::Keyring;
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{Ipv6Addr, SocketAddr};

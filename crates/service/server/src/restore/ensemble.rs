@@ -9,13 +9,13 @@ use super::session::{Lost, Operator, Session};
 use super::{RestoreError, turn};
 use crate::service::Service;
 use bytes::Bytes;
-use reconcile::{Next, Plan, Step, batch_len};
 use std::collections::VecDeque;
 use std::fmt;
 use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 use tree::Tree;
+use tree::reconcile::{Next, Plan, Step, batch_len};
 use wire::{ErrorCode, OpCode};
 
 /// Makes the ensemble's tree like `wanted`. Returns how many requests that took.

@@ -1,7 +1,7 @@
 //! Steps of a plan as requests of a client, and what the answers say.
 
 use jute::{Decode, Encode, Reader, Writer};
-use reconcile::Step;
+use tree::reconcile::Step;
 use wire::{ErrorCode, MULTI_END, MultiHeader, OpCode, OwnerKind};
 
 /// One request for all steps. A single one needs no multi: then a node fits that just fitted into
@@ -78,7 +78,7 @@ pub(super) fn refusal(op: OpCode, (err, body): &(i32, Vec<u8>)) -> Option<i32> {
 mod tests {
     use super::{encode, refusal};
     use jute::{Encode, Reader, put_int};
-    use reconcile::Step;
+    use tree::reconcile::Step;
     use wire::{Acl, CreateRequest, MULTI_END, MultiHeader, MultiIter, OpCode, OwnerKind};
 
     #[test]

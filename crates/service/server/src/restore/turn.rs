@@ -8,9 +8,9 @@ use super::request::{encode, refusal};
 use super::session::{Lost, Session};
 use crate::service::Service;
 use bytes::Bytes;
-use reconcile::Step;
 use std::thread;
 use std::time::Duration;
+use tree::reconcile::Step;
 use wire::{Acl, ErrorCode, OwnerKind};
 
 /// Waits until it is this restore's turn. `name` tells it from all others: an earlier session of

@@ -1,8 +1,8 @@
 //! Why a server does not start, and the exit code for each reason.
 
 use crate::engine::EngineError;
-use ::migration::MigrateError;
 use node::RecoverError;
+use node::migration::MigrateError;
 use std::io;
 use std::path::PathBuf;
 use storage::{LockError, RestoreError};
@@ -57,7 +57,7 @@ pub enum StartError {
         /// Their file.
         path: PathBuf,
         /// What is wrong with it.
-        source: sealing::NoKeys,
+        source: keyring::NoKeys,
     },
     /// The keys or the rules for Kerberos cannot be used.
     #[error("Kerberos: {0}")]

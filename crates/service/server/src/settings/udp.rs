@@ -4,7 +4,7 @@ use crate::server::StartError;
 use base::WallTime;
 use config::Ensemble;
 use datagrams::{Options, Reach};
-use sealing::Keyring;
+use keyring::Keyring;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::time::Duration;

@@ -10,7 +10,7 @@
 //! journal.8   header | what is kept, term = 3 among it | entry 58 | ...
 //! ```
 //! Each segment begins with what is kept besides entries, so old segments can be removed when a
-//! snapshot holds their entries. `docs/journal.md` has every field.
+//! snapshot holds their entries. `docs/internals/journal.md` has every field.
 //!
 //! # What is guaranteed
 //! - A record that [`Journal::end_sync`] or [`Journal::commit`] has reported durable is there after

@@ -148,7 +148,7 @@ async fn a_step_has_its_own_timeout_and_retries() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_manuals_step_sends_its_secret_and_stores_none() {
     let fixture = Fixture::start();
-    let manual = include_str!("../../../../../docs/services.md");
+    let manual = include_str!("../../../../../docs/transactions/services.md");
     let block = |language: &str| {
         let block = manual.split("```").find_map(|block| block.strip_prefix(language)).unwrap();
         let urls = ["reserve", "take", "release", ""]

@@ -4,7 +4,7 @@ use super::{accept, ballot, prepare, promise, vote};
 use crate::synod::{BODY_SIZE_MAX, Message, Record, VALUE_SIZE_MAX, Vote};
 use base::{NodeId, Rng};
 use bytes::{BufMut, Bytes};
-use peers::frames::{HEADER, frame, frame_len};
+use replication::frames::{HEADER, frame, frame_len};
 
 fn messages() -> Vec<Message> {
     vec![

@@ -4,8 +4,8 @@ use super::{Letter, Members, Report, Said, State, reread};
 use base::{NodeId, Rng, Zxid};
 use broadcast::Items;
 use bytes::Bytes;
-use peers::log::{Entry, Payload};
-use peers::{Configuration, Message};
+use replication::log::{Entry, Payload};
+use replication::{Configuration, Message};
 
 /// One message of each kind, with random fields. Each must come out as it went in.
 fn bodies(rng: &mut Rng) -> Vec<Vec<u8>> {
@@ -56,7 +56,7 @@ fn bodies(rng: &mut Rng) -> Vec<Vec<u8>> {
         let mut frame = Vec::new();
         letter.put(&mut frame);
         assert_eq!(Letter::decode(&frame.clone().into()), Ok(letter));
-        frame.split_off(peers::frames::HEADER)
+        frame.split_off(replication::frames::HEADER)
     });
     said.into_iter().chain(letters).collect()
 }

@@ -7,7 +7,7 @@ use crate::replica::message::{Letter, Members};
 use ::room::members_item;
 use base::{NodeId, Rng};
 use broadcast::View;
-use peers::{Configuration, Message as _};
+use replication::{Configuration, Message as _};
 
 /// Lets one thing happen that can happen now, chosen at random. Returns whether there was any.
 fn step(room: &mut Room, rng: &mut Rng) -> bool {

@@ -8,7 +8,7 @@ use ::room::{Disk, Protocol};
 use base::{NodeId, Rng, Time, Zxid};
 use broadcast::{Channel, Item, Output, Record};
 use bytes::Bytes;
-use peers::{Configuration, Greeting, Limits, Message as _};
+use replication::{Configuration, Greeting, Limits, Message as _};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -47,7 +47,7 @@ impl Protocol for Setup {
     type Message = Letter;
     type Seen = Truth;
 
-    const CHANNEL: Channel = peers::PEERS;
+    const CHANNEL: Channel = replication::PEERS;
     const GROWING: &'static [&'static str] = &[RING, EPOCH];
 
     const PROPOSES_AGAIN: bool = true;
@@ -169,7 +169,9 @@ impl Protocol for Setup {
     }
 
     fn messages(frames: &Bytes) -> Vec<Letter> {
-        peers::frames::frames(frames).filter_map(|frame| Letter::decode(&frame).ok()).collect()
+        replication::frames::frames(frames)
+            .filter_map(|frame| Letter::decode(&frame).ok())
+            .collect()
     }
 
     fn show(frames: &Bytes) -> String {

@@ -1,7 +1,7 @@
 //! Ensembles over Totem: what members tell of their ring, and its datagrams by UDP.
 
 use super::{Client, Ensemble, PATIENCE, QUORUM, Server, metric, options};
-use sealing::Keyring;
+use keyring::Keyring;
 use std::fs;
 use std::net::UdpSocket;
 use std::time::{Duration, Instant};

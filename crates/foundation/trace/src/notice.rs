@@ -1,0 +1,93 @@
+//! Events about a member's standing in its ensemble, and about differences between the members'
+//! configuration files.
+
+use crate::Level;
+use base::{NodeId, Zxid};
+use std::fmt;
+
+/// Something that an operator should know about a member or its configuration.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum Notice {
+    /// The member has founded or joined an ensemble, or its ensemble's upgrade has ended.
+    Identified {
+        /// The identity of the ensemble.
+        identity: u64,
+    },
+    /// The member may have forgotten what it acknowledged, and counts for no quorum for now.
+    VoteSuspended {
+        /// How it has found that out.
+        reason: &'static str,
+    },
+    /// The member has recovered from the others, and votes again.
+    VoteRestored,
+    /// The member's tree differs from the others', so it has stopped serving.
+    Diverged {
+        /// The position at which the digests differ.
+        zxid: Zxid,
+    },
+    /// Another member has a different value of a setting that should agree.
+    SettingDiffers {
+        /// The other member.
+        peer: NodeId,
+        /// The name of the setting.
+        name: String,
+        /// The value here.
+        ours: String,
+        /// The value there.
+        theirs: String,
+    },
+    /// The configuration file lists other members than those in force.
+    MembersDiffer {
+        /// The members in force.
+        in_force: String,
+        /// The members in the file.
+        file: String,
+        /// What the change waits for.
+        reason: String,
+    },
+}
+
+impl Notice {
+    pub(crate) fn level(&self) -> Level {
+        match self {
+            Notice::Identified { .. } | Notice::VoteRestored => Level::Info,
+            Notice::Diverged { .. } => Level::Error,
+            Notice::VoteSuspended { .. }
+            | Notice::SettingDiffers { .. }
+            | Notice::MembersDiffer { .. } => Level::Warn,
+        }
+    }
+
+    pub(crate) fn message(&self) -> &'static str {
+        match self {
+            Notice::Identified { .. } => "this member belongs to an ensemble",
+            Notice::VoteSuspended { .. } => {
+                "this member does not vote until it has caught up with a quorum of the others"
+            }
+            Notice::VoteRestored => "this member has caught up, and its vote counts",
+            Notice::Diverged { .. } => {
+                "this member's tree differs from the ensemble's, and it has stopped serving. Restart \
+                 it: it then moves its files aside and fetches the ensemble's data. If several \
+                 members report this, first read \"A member has diverged\" in docs/operating/ensembles.md"
+            }
+            Notice::SettingDiffers { .. } => "a setting differs between members",
+            Notice::MembersDiffer { .. } => "the server lines are not in force yet",
+        }
+    }
+
+    pub(crate) fn fields(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Notice::Identified { identity } => write!(f, " identity={identity:016x}"),
+            Notice::VoteSuspended { reason } => write!(f, " reason={reason:?}"),
+            Notice::VoteRestored => Ok(()),
+            Notice::Diverged { zxid } => write!(f, " zxid={zxid}"),
+            Notice::SettingDiffers { peer, name, ours, theirs } => {
+                write!(f, " peer={} setting={name} here={ours:?} there={theirs:?}", peer.0)
+            }
+            Notice::MembersDiffer { in_force, file, reason } => {
+                write!(f, " in_force={in_force:?} file={file:?} reason={reason:?}")
+            }
+        }
+    }
+}

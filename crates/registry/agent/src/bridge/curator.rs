@@ -1,0 +1,131 @@
+//! Curator's layout: `FOLDER/SERVICE/ID` with the JSON of a `ServiceInstance`.
+//!
+//! A service that Spring Cloud registers can have slashes in its name. The folders above instances
+//! have any data: Curator writes the address of a client there.
+
+use crate::bridge::plan::{Found, Node, Seen, keep};
+use quorate_client::{Instance, Json, ServiceType, UriSpec};
+use registry::model::Service;
+use registry::view;
+
+/// What a node stands for. `path` is that below the folder.
+pub(crate) fn read(path: &str, data: &[u8]) -> Seen {
+    let Some((service, id)) = path.rsplit_once('/') else { return Seen::Nothing };
+    if id.starts_with(MARK) {
+        return Seen::Bridged;
+    }
+    if data.first() != Some(&b'{') {
+        return Seen::Nothing;
+    }
+    match Instance::from_json(data) {
+        Ok(instance) => found(path, service, &instance).map_or_else(Seen::Unreadable, Seen::Found),
+        Err(why) => Seen::Unreadable(why),
+    }
+}
+
+fn found(path: &str, name: &str, instance: &Instance) -> Result<Found, String> {
+    let address = instance.address.clone().filter(|address| !address.is_empty());
+    let port = instance.port.or(instance.ssl_port).unwrap_or(0);
+    let mut service = Service {
+        name: name.to_owned(),
+        address: address.ok_or("the instance has no address")?,
+        port: port.try_into().map_err(|_| format!("{port} is no port"))?,
+        ..Service::default()
+    };
+    if let Some(port) = instance.ssl_port {
+        keep(&mut service, "ssl-port", &port.to_string());
+    }
+    if let Json::Object(pairs) = &instance.payload["metadata"] {
+        for (key, value) in pairs {
+            let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+            keep(&mut service, key, &text);
+        }
+    }
+    if !instance.payload.is_null() {
+        keep(&mut service, PAYLOAD, &instance.payload.to_string());
+    }
+    Ok(Found { id: path.to_owned(), service, is_enabled: instance.is_enabled() })
+}
+
+/// The node that stands for an instance of the registry. `None` if no node can have its service's
+/// name.
+pub(crate) fn write(instance: &view::Instance) -> Option<Node> {
+    let name = &instance.service.name;
+    let is_name = |name: &str| !["", ".", ".."].contains(&name);
+    if !name.split('/').all(is_name) || name.chars().any(char::is_control) {
+        return None;
+    }
+    let id = format!("{MARK}{}~{}", part(&instance.node.name), part(&instance.id));
+    let payload = instance.service.meta.get(PAYLOAD);
+    let payload = payload.and_then(|payload| serde_json::from_str(payload).ok());
+    let mut written = Instance::new(name, &id)
+        .at(instance.address(), instance.service.port)
+        .payload(payload.unwrap_or(Json::Null));
+    // The node outlives the session of the agent that writes it, so that another one can go on.
+    written.service_type = ServiceType::Static;
+    // Spring Cloud needs it to make an address.
+    written.uri_spec = Some(UriSpec::new("{scheme}://{address}:{port}"));
+    Some(Node { path: format!("{name}/{id}"), data: written.to_json() })
+}
+
+/// A text as a part of a node's name.
+fn part(text: &str) -> String {
+    let is_plain = |c: char| c.is_alphanumeric() || "-_.:@+= ".contains(c);
+    let mut name = String::new();
+    for c in text.chars() {
+        if is_plain(c) {
+            name.push(c);
+        } else {
+            c.encode_utf8(&mut [0; 4]).bytes().for_each(|b| name.push_str(&format!("%{b:02X}")));
+        }
+    }
+    name
+}
+
+/// What the ids begin with that the bridge gives.
+const MARK: &str = "quorate~";
+/// The key of metadata with what Curator calls the payload.
+const PAYLOAD: &str = "payload";
+
+#[cfg(test)]
+mod tests {
+    use super::{part, read};
+    use crate::bridge::plan::Seen;
+
+    /// As Spring Cloud registers itself.
+    const SPRING: &str = r#"{"name":"shop","id":"6d4e","address":"10.0.0.7","port":8005,"sslPort":null,"payload":{"@class":"org.springframework.cloud.zookeeper.discovery.ZookeeperInstance","id":"application-1","name":"shop","metadata":{"zone":"a","a key":"x"}},"registrationTimeUTC":1610116500446,"serviceType":"DYNAMIC","uriSpec":{"parts":[]}}"#;
+
+    #[test]
+    fn instances_are_read_with_their_metadata() {
+        let Seen::Found(found) = read("shop/6d4e", SPRING.as_bytes()) else { panic!("it is one") };
+        let service = &found.service;
+        assert_eq!((&*found.id, found.is_enabled), ("shop/6d4e", true));
+        assert_eq!((&*service.name, &*service.address, service.port), ("shop", "10.0.0.7", 8005));
+        let keys: Vec<&str> = service.meta.keys().map(|key| &**key).collect();
+        assert_eq!(keys, ["payload", "zone"], "keys that no client of Consul takes are left out");
+        let down = SPRING.replace("\"zone\":\"a\"", "\"instance_status\":\"OUT_OF_SERVICE\"");
+        let Seen::Found(found) = read("a/shop/1", down.as_bytes()) else { panic!("it is one") };
+        assert_eq!((&*found.service.name, found.is_enabled), ("a/shop", false));
+    }
+
+    #[test]
+    fn folders_are_nothing_and_broken_instances_say_why() {
+        assert!(matches!(read("shop", SPRING.as_bytes()), Seen::Nothing));
+        assert!(matches!(read("a/shop", b"10.0.0.7"), Seen::Nothing));
+        assert!(matches!(read("shop/quorate~a~b", SPRING.as_bytes()), Seen::Bridged));
+        for (json, expected) in [
+            ("{", "EOF"),
+            (r#"{"name":"a","id":"b"}"#, "no address"),
+            (r#"{"name":"a","id":"b","address":"c","port":-1}"#, "-1 is no port"),
+        ] {
+            let Seen::Unreadable(why) = read("a/b", json.as_bytes()) else { panic!("{json}") };
+            assert!(why.contains(expected), "{why}");
+        }
+    }
+
+    #[test]
+    fn any_text_can_be_a_part_of_a_name() {
+        assert_eq!(part("web-1"), "web-1");
+        assert_eq!(part("a/b~ü\0"), "a%2Fb%7Eü%00");
+    }
+}

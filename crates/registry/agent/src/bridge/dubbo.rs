@@ -1,0 +1,219 @@
+//! Dubbo's layout: `FOLDER/INTERFACE/providers/URL`, where the URL has all there is to say, and is
+//! encoded as a form's field.
+
+use crate::bridge::plan::{Found, Node, Seen, keep};
+use registry::model::{Service, Weights};
+use registry::view;
+use std::collections::BTreeMap;
+
+/// What a node stands for. `path` is that below the folder.
+pub(crate) fn read(path: &str) -> Seen {
+    let mut names = path.split('/');
+    let (Some(interface), Some("providers"), Some(url), None) =
+        (names.next(), names.next(), names.next(), names.next())
+    else {
+        return Seen::Nothing;
+    };
+    let read = decode(interface).and_then(|interface| Ok((interface, decode(url)?)));
+    let found = read.and_then(|(interface, url)| {
+        let url = Url::parse(&url)?;
+        if url.parameters.contains_key(MARK) {
+            return Ok(None);
+        }
+        found(&interface, &url).map(Some)
+    });
+    match found {
+        Ok(Some(found)) => Seen::Found(found),
+        Ok(None) => Seen::Bridged,
+        Err(why) => Seen::Unreadable(why),
+    }
+}
+
+fn found(interface: &str, url: &Url<'_>) -> Result<Found, String> {
+    let parameter = |key: &str| url.parameters.get(key).copied().unwrap_or_default();
+    let weight = match parameter("weight") {
+        "" => USUAL_WEIGHT,
+        weight => weight.parse::<u32>().map_err(|_| format!("{weight:?} is no weight"))?,
+    };
+    // An instance without a weight has 1 here, and 100 there.
+    let passing = u16::try_from(weight / USUAL_WEIGHT).unwrap_or(u16::MAX).max(1);
+    let mut service = Service {
+        name: interface.to_owned(),
+        address: url.host.to_owned(),
+        port: url.port,
+        weights: Weights { passing, warning: 1 },
+        ..Service::default()
+    };
+    keep(&mut service, PROTOCOL, url.protocol);
+    for (key, value) in &url.parameters {
+        keep(&mut service, &format!("{PREFIX}{}", key.replace('.', "_")), value);
+    }
+    // A provider that starts again has another URL, and is the same instance.
+    let group = match parameter("group") {
+        "" => String::new(),
+        group => format!("{group}/"),
+    };
+    let version = match parameter("version") {
+        "" => String::new(),
+        version => format!(":{version}"),
+    };
+    let Url { protocol, host, port, .. } = url;
+    let id = format!("{protocol}://{host}:{port}/{group}{interface}{version}");
+    let is_off = parameter("enabled") == "false" || parameter("disabled") == "true" || weight == 0;
+    Ok(Found { id, service, is_enabled: !is_off })
+}
+
+/// The node that stands for an instance of the registry. `None` if it is no provider of an interface.
+pub(crate) fn write(instance: &view::Instance) -> Option<Node> {
+    let service = &instance.service;
+    let (interface, protocol) = (&service.name, service.meta.get(PROTOCOL)?);
+    let own = service.meta.iter().filter(|(key, _)| *key != PROTOCOL);
+    let own = own.filter_map(|(key, value)| {
+        Some((key.strip_prefix(PREFIX)?.replace('_', "."), value.clone()))
+    });
+    let weight = u32::from(service.weights.passing) * USUAL_WEIGHT;
+    let mut parameters: BTreeMap<String, String> = own.collect();
+    for (key, value) in [
+        ("category", "providers"),
+        ("dynamic", "false"),
+        ("interface", interface),
+        ("side", "provider"),
+        ("weight", &weight.to_string()),
+        (MARK, "true"),
+    ] {
+        parameters.insert(key.to_owned(), value.to_owned());
+    }
+    let is_plain = |text: &str| !text.contains(['&', ';', '=']);
+    // Dubbo cannot write them either.
+    parameters.retain(|key, value| is_plain(key) && is_plain(value));
+    let parameters: Vec<String> =
+        parameters.iter().map(|(key, value)| format!("{key}={value}")).collect();
+    let (address, port) = (instance.address(), service.port);
+    let url = format!("{protocol}://{address}:{port}/{interface}?{}", parameters.join("&"));
+    let path = format!("{}/providers/{}", encode(interface), encode(&url));
+    Some(Node { path, data: String::new() })
+}
+
+/// The URL of a provider: `PROTOCOL://[USER@]HOST:PORT/PATH?KEY=VALUE&…`.
+#[derive(Debug)]
+struct Url<'a> {
+    protocol: &'a str,
+    host: &'a str,
+    port: u16,
+    parameters: BTreeMap<&'a str, &'a str>,
+}
+
+impl Url<'_> {
+    fn parse(url: &str) -> Result<Url<'_>, String> {
+        let (body, query) = url.split_once('?').unwrap_or((url, ""));
+        let (protocol, rest) = body.split_once("://").ok_or("the URL has no protocol")?;
+        let authority = rest.split_once('/').map_or(rest, |(authority, _)| authority);
+        let place = authority.rsplit_once('@').map_or(authority, |(_, place)| place);
+        let (host, port) = place.rsplit_once(':').ok_or("the URL has no port")?;
+        if host.is_empty() {
+            return Err("the URL has no host".to_owned());
+        }
+        let port = port.parse().map_err(|_| format!("{port:?} is no port"))?;
+        let parameters = query.split(['&', ';']).filter_map(|pair| pair.split_once('='));
+        Ok(Url { protocol, host, port, parameters: parameters.collect() })
+    }
+}
+
+/// As Java's `URLEncoder` writes it.
+fn encode(text: &str) -> String {
+    let mut encoded = String::new();
+    for byte in text.bytes() {
+        match byte {
+            b' ' => encoded.push('+'),
+            b'.' | b'-' | b'*' | b'_' => encoded.push(char::from(byte)),
+            _ if byte.is_ascii_alphanumeric() => encoded.push(char::from(byte)),
+            _ => encoded.push_str(&format!("%{byte:02X}")),
+        }
+    }
+    encoded
+}
+
+/// As Java's `URLDecoder` reads it, except that it refuses what is no text.
+fn decode(text: &str) -> Result<String, String> {
+    let mut bytes = Vec::new();
+    let mut rest = text.as_bytes();
+    while let [byte, after @ ..] = rest {
+        rest = after;
+        match byte {
+            b'+' => bytes.push(b' '),
+            b'%' => {
+                let digits = after.get(..2).and_then(|digits| std::str::from_utf8(digits).ok());
+                let byte = digits.and_then(|digits| u8::from_str_radix(digits, 16).ok());
+                bytes.push(byte.ok_or("a percent sign without two digits")?);
+                rest = &after[2..];
+            }
+            _ => bytes.push(*byte),
+        }
+    }
+    String::from_utf8(bytes).map_err(|_| "the name is no text in UTF-8".to_owned())
+}
+
+/// What the keys of metadata begin with that are parameters there.
+const PREFIX: &str = "dubbo-";
+/// The key of metadata that makes an instance a provider.
+const PROTOCOL: &str = "dubbo-protocol";
+/// The parameter that the bridge adds.
+const MARK: &str = "quorate.bridged";
+/// That of a provider without one.
+const USUAL_WEIGHT: u32 = 100;
+
+#[cfg(test)]
+mod tests {
+    use super::{decode, encode, read};
+    use crate::bridge::plan::Seen;
+
+    /// As a provider of Dubbo 2.7 registers itself.
+    const PROVIDER: &str = "dubbo%3A%2F%2F10.0.0.7%3A20880%2Fcom.acme.Shop%3Fanyhost%3Dtrue%26application%3Dshop%26deprecated%3Dfalse%26dubbo%3D2.0.2%26dynamic%3Dtrue%26generic%3Dfalse%26group%3Dgold%26interface%3Dcom.acme.Shop%26methods%3Dbuy%2Csell%26pid%3D771%26release%3D2.7.8%26service.name%3DShop%26side%3Dprovider%26timestamp%3D1600000000000%26version%3D1.0%26weight%3D250";
+
+    #[test]
+    fn providers_are_read_with_their_parameters() {
+        let path = format!("com.acme.Shop/providers/{PROVIDER}");
+        let Seen::Found(found) = read(&path) else { panic!("it is one") };
+        assert_eq!(found.id, "dubbo://10.0.0.7:20880/gold/com.acme.Shop:1.0");
+        let service = &found.service;
+        assert_eq!((&*service.name, &*service.address), ("com.acme.Shop", "10.0.0.7"));
+        assert_eq!((service.port, service.weights.passing, found.is_enabled), (20880, 2, true));
+        for (key, value) in [
+            ("dubbo-protocol", "dubbo"),
+            ("dubbo-version", "1.0"),
+            ("dubbo-methods", "buy,sell"),
+            ("dubbo-service_name", "Shop"),
+        ] {
+            assert_eq!(service.meta.get(key).map(|value| &**value), Some(value), "{key}");
+        }
+        let off = path.replace("weight%3D250", "enabled%3Dfalse");
+        assert!(matches!(read(&off), Seen::Found(found) if !found.is_enabled));
+    }
+
+    #[test]
+    fn other_nodes_are_nothing_and_broken_ones_say_why() {
+        for path in ["a", "a/providers", "a/consumers/b", "metadata/a/providers/b/c"] {
+            assert!(matches!(read(path), Seen::Nothing), "{path}");
+        }
+        for (url, expected) in [
+            ("a", "no protocol"),
+            ("a%3A%2F%2Fb%2Fc", "no port"),
+            ("a%3A%2F%2F%3A1%2Fc", "no host"),
+            ("a%3A%2F%2Fb%3A70000", "\"70000\" is no port"),
+            ("a%3", "without two digits"),
+            ("%FF", "no text"),
+        ] {
+            let Seen::Unreadable(why) = read(&format!("a/providers/{url}")) else {
+                panic!("{url}")
+            };
+            assert!(why.contains(expected), "{why}");
+        }
+    }
+
+    #[test]
+    fn texts_are_encoded_as_java_does() {
+        let text = "a://b:1/c?d=e f&ü*-._~";
+        assert_eq!(encode(text), "a%3A%2F%2Fb%3A1%2Fc%3Fd%3De+f%26%C3%BC*-._%7E");
+        assert_eq!(decode(&encode(text)).expect("it was encoded"), text);
+    }
+}

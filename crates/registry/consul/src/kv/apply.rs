@@ -1,0 +1,234 @@
+//! What each operation does. It sees what those before it have done.
+
+use crate::kv::draft::{Draft, Found, Stop};
+use crate::kv::operation::{Entry, Failure, Operation};
+use crate::kv::record::{Record, SESSION_MAX_BYTES};
+use bytes::Bytes;
+use std::time::Duration;
+
+impl Draft<'_> {
+    /// Does an operation, and returns the keys that it shows.
+    pub(crate) fn apply(
+        &mut self,
+        operation: &Operation,
+        names: &mut Vec<String>,
+    ) -> Found<Vec<Entry>> {
+        match operation {
+            Operation::Set { key, value, flags, index } => {
+                let before = self.entry(key)?;
+                check_index("set", key, *index, before.as_ref().map_or(0, |entry| entry.modified))?;
+                let Entry { locks, session, .. } = before.unwrap_or_default();
+                let record = Record { value: value.clone(), flags: *flags, locks, session };
+                Ok(self.write(key, record))
+            }
+            Operation::Lock { key, value, flags, session } => {
+                let record = Record { value: value.clone(), flags: *flags, ..Record::default() };
+                self.lock(key, record, session)
+            }
+            Operation::Unlock { key, value, flags, session } => {
+                let record = Record { value: value.clone(), flags: *flags, ..Record::default() };
+                self.unlock(key, record, session)
+            }
+            Operation::Get(key) => match self.entry(key)? {
+                Some(entry) => {
+                    self.index = entry.modified;
+                    Ok(vec![entry])
+                }
+                None => refused(format!("key {key:?} doesn't exist")),
+            },
+            Operation::List(prefix) => self.list(prefix),
+            Operation::Names(prefix) => {
+                names.extend(self.names(prefix)?);
+                Ok(Vec::new())
+            }
+            Operation::Delete { key, index } => {
+                if let Some(before) = self.entry(key)? {
+                    check_index("delete", key, *index, before.modified)?;
+                    self.delete(key, &before.session)?;
+                }
+                Ok(Vec::new())
+            }
+            Operation::DeleteAll { prefix, is_stepwise } => {
+                names.extend(self.delete_all(prefix, *is_stepwise)?);
+                Ok(Vec::new())
+            }
+            Operation::CheckIndex(key, index) => self.check(key, "index", |entry| {
+                let has = entry.modified;
+                (has != *index).then(|| format!("current modify index {has} != {index}"))
+            }),
+            Operation::CheckSession(key, session) => self.check(key, "session", |entry| {
+                let has = &entry.session;
+                (has != session).then(|| format!("current session {has:?} != {session:?}"))
+            }),
+            Operation::CheckAbsent(key) => match self.entry(key)? {
+                Some(_) => refused(format!("key {key:?} exists")),
+                None => Ok(Vec::new()),
+            },
+            Operation::Free { key, session, delay, deletes } => {
+                self.free(key, session, *delay, *deletes)
+            }
+        }
+    }
+
+    fn lock(&mut self, key: &str, record: Record, session: &str) -> Found<Vec<Entry>> {
+        if session.is_empty() {
+            return wrong("missing session".to_owned());
+        }
+        let (hold, delay) = (self.layout.hold(session, key), self.layout.delay(key));
+        // All are read at once.
+        let before = self.entry(key);
+        let owner = self.other(self.layout.session(session));
+        let (held, pause) = (self.hold(&hold, key), self.other(delay.clone()));
+        let (before, owner, held, pause) = (before?, owner?, held?, pause?);
+        let Entry { locks, session: holder, .. } = before.unwrap_or_default();
+        if let Some(pause) = pause
+            && holder != session
+        {
+            let now = self.clock_ms()?;
+            if now < pause.written_ms.saturating_add(milliseconds(&pause.data)) {
+                return refused(format!("failed to lock key {key:?} due to lock delay"));
+            }
+            self.put(delay, None);
+        }
+        if owner.is_none() || session.len() > SESSION_MAX_BYTES {
+            return wrong(format!("invalid session {session:?}"));
+        }
+        if !holder.is_empty() && holder != session {
+            return refused(format!("failed to lock key {key:?}, lock is already held"));
+        }
+        if held.is_none() {
+            self.put(hold, Some(Bytes::new()));
+        }
+        let locks = locks + u64::from(holder.is_empty());
+        Ok(self.write(key, Record { locks, session: session.to_owned(), ..record }))
+    }
+
+    fn unlock(&mut self, key: &str, record: Record, session: &str) -> Found<Vec<Entry>> {
+        if session.is_empty() {
+            return wrong("missing session".to_owned());
+        }
+        match self.entry(key)? {
+            Some(before) if before.session == session => {
+                self.let_go(key, session)?;
+                Ok(self.write(key, Record { locks: before.locks, ..record }))
+            }
+            _ => refused(format!(
+                "failed to unlock key {key:?}, lock isn't held, or is held by another session"
+            )),
+        }
+    }
+
+    /// Takes a lock from a session that has ended.
+    fn free(
+        &mut self,
+        key: &str,
+        session: &str,
+        delay: Duration,
+        deletes: bool,
+    ) -> Found<Vec<Entry>> {
+        let before = self.entry(key)?;
+        self.let_go(key, session)?;
+        let Some(before) = before.filter(|before| before.session == session) else {
+            return Ok(Vec::new());
+        };
+        if !delay.is_zero() {
+            let path = self.layout.delay(key);
+            self.other(path.clone())?;
+            self.put(path, Some(delay.as_millis().to_string().into()));
+        }
+        if deletes {
+            self.remove(key);
+            return Ok(Vec::new());
+        }
+        let Entry { value, flags, locks, .. } = before;
+        Ok(self.write(key, Record { value, flags, locks, session: String::new() }))
+    }
+
+    /// Forgets that a session holds a key.
+    fn let_go(&mut self, key: &str, session: &str) -> Found<()> {
+        let hold = self.layout.hold(session, key);
+        if self.hold(&hold, key)?.is_some() {
+            self.put(hold, None);
+        }
+        Ok(())
+    }
+
+    fn delete(&mut self, key: &str, session: &str) -> Found<()> {
+        if !session.is_empty() {
+            self.let_go(key, session)?;
+        }
+        self.remove(key);
+        Ok(())
+    }
+
+    /// Deletes keys without having read them. What sessions hold of them is left to their end.
+    fn delete_all(&mut self, prefix: &str, is_stepwise: bool) -> Found<Vec<String>> {
+        let names = self.names(prefix)?;
+        let mut size = 0;
+        let mut deleted = Vec::new();
+        for key in names {
+            size += self.layout.key(&key).len() + OPERATION_SIZE;
+            if is_stepwise && size > STEP_MAX_BYTES {
+                break;
+            }
+            self.remove_unread(&key);
+            deleted.push(key);
+        }
+        if !is_stepwise {
+            let own: Vec<String> = self.below(prefix).map(|(key, _)| key.clone()).collect();
+            own.iter().for_each(|key| self.remove(key));
+        }
+        Ok(deleted)
+    }
+
+    fn check(
+        &mut self,
+        key: &str,
+        what: &str,
+        complaint: impl FnOnce(&Entry) -> Option<String>,
+    ) -> Found<Vec<Entry>> {
+        let Some(entry) = self.entry(key)? else {
+            return refused(format!("failed to check {what}, key {key:?} doesn't exist"));
+        };
+        match complaint(&entry) {
+            Some(why) => refused(format!("failed {what} check for key {key:?}, {why}")),
+            None => Ok(vec![Entry { value: Bytes::new(), ..entry }]),
+        }
+    }
+
+    fn list(&mut self, prefix: &str) -> Found<Vec<Entry>> {
+        let mut is_known = true;
+        for key in self.names(prefix)? {
+            is_known &= self.entry(&key).is_ok();
+        }
+        if !is_known {
+            return Err(Stop::Unknown);
+        }
+        Ok(self.below(prefix).filter_map(|(key, slot)| slot.entry(key)).collect())
+    }
+}
+
+fn check_index(verb: &str, key: &str, wanted: Option<u64>, has: u64) -> Found<()> {
+    if wanted.is_none_or(|wanted| wanted == has) {
+        return Ok(());
+    }
+    refused(format!("failed to {verb} key {key:?}, index is stale"))
+}
+
+fn refused<T>(why: String) -> Found<T> {
+    Err(Stop::Failed(Failure::Refused(why)))
+}
+
+fn wrong<T>(why: String) -> Found<T> {
+    Err(Stop::Failed(Failure::Wrong(why)))
+}
+
+/// The length of a delay. A node that somebody else has written holds nobody up.
+fn milliseconds(data: &[u8]) -> i64 {
+    str::from_utf8(data).ok().and_then(|text| text.parse().ok()).unwrap_or(0)
+}
+
+/// What an operation takes in a request, beside its path.
+const OPERATION_SIZE: usize = 20;
+/// The paths that one step deletes. Servers take requests of less than 1 MiB.
+const STEP_MAX_BYTES: usize = 512 << 10;

@@ -1,0 +1,356 @@
+//! The state of a plan in the making: what was read, changed by the operations so far.
+
+use crate::kv::layout::{Child, Layout, folder_of};
+use crate::kv::operation::{Entry, Failure};
+use crate::kv::plan::{NOW, Write};
+use crate::kv::record::Record;
+use crate::kv::view::{Node, Read, View};
+use bytes::Bytes;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
+
+/// A plan in the making.
+#[derive(Debug)]
+pub(crate) struct Draft<'a> {
+    pub(crate) layout: &'a Layout,
+    view: &'a View,
+    /// What must be read first: folders, then the rest. A folder's version proves only what was read
+    /// after it.
+    missing: (Vec<Read>, Vec<Read>),
+    keys: BTreeMap<String, Slot>,
+    /// Nodes that are no keys.
+    others: BTreeMap<String, Other>,
+    /// Whether anything may be written: then more must be known.
+    has_writes: bool,
+    /// Folders in which nothing may change, and marks.
+    guards: BTreeMap<String, Option<State>>,
+    /// Of what was read so far.
+    pub(crate) index: u64,
+}
+
+/// A key as it was, and as it is to be.
+#[derive(Clone, Debug)]
+pub(crate) struct Slot {
+    before: Option<Node>,
+    now: Option<Record>,
+    is_changed: bool,
+}
+
+#[derive(Clone, Debug)]
+struct Other {
+    before: Option<Node>,
+    now: Option<Bytes>,
+    is_written: bool,
+}
+
+/// What says that a node is the same as before.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct State {
+    /// For those who write: it begins anew when the node is created anew.
+    pub(crate) version: i32,
+    /// For those who read again.
+    pub(crate) modified: u64,
+}
+
+/// Why an operation has no result.
+#[derive(Clone, Debug)]
+pub(crate) enum Stop {
+    /// Something must be read first.
+    Unknown,
+    Failed(Failure),
+}
+
+/// What a draft changes.
+#[derive(Debug, Default)]
+pub(crate) struct Changes {
+    /// Nodes that must be there, in this state if there is one.
+    pub(crate) proof: Vec<(String, Option<State>)>,
+    pub(crate) writes: Vec<Write>,
+    /// Those above the keys that change.
+    pub(crate) folders: BTreeSet<String>,
+    /// The marks of keys that are deleted.
+    pub(crate) touched: BTreeSet<String>,
+}
+
+pub(crate) type Found<T> = Result<T, Stop>;
+
+impl<'a> Draft<'a> {
+    pub(crate) fn new(layout: &'a Layout, view: &'a View, has_writes: bool) -> Draft<'a> {
+        Draft {
+            layout,
+            view,
+            missing: Default::default(),
+            keys: BTreeMap::new(),
+            others: BTreeMap::new(),
+            has_writes,
+            guards: BTreeMap::new(),
+            index: 0,
+        }
+    }
+
+    /// The keys that begin with a text, among those that were looked at.
+    pub(crate) fn below(&self, prefix: &str) -> impl Iterator<Item = (&String, &Slot)> {
+        let from = (Bound::Included(prefix), Bound::Unbounded);
+        let prefix = prefix.to_owned();
+        self.keys.range::<str, _>(from).take_while(move |(key, _)| key.starts_with(&prefix))
+    }
+
+    /// The names of all keys that begin with a text, as they were read.
+    pub(crate) fn names(&mut self, prefix: &str) -> Found<Vec<String>> {
+        let start = folder_of(prefix);
+        let top = self.layout.folder(prefix);
+        let seen = self.view.children(&top).map(|(at, _)| at);
+        if !self.guard(prefix, seen) {
+            self.missing.1.push(Read::Children(top));
+            return Err(Stop::Unknown);
+        }
+        let mut open = vec![start.to_owned()];
+        let mut keys = Vec::new();
+        let mut is_known = true;
+        while let Some(folder) = open.pop() {
+            let path = self.layout.folder(&folder);
+            let Some((_, names)) = self.view.children(&path) else {
+                self.missing.1.push(Read::Children(path));
+                is_known = false;
+                continue;
+            };
+            for child in names.iter().filter_map(|name| Layout::child(&folder, name)) {
+                match child {
+                    Child::Key(key) if key.starts_with(prefix) => keys.push(key),
+                    Child::Folder(folder) if folder.starts_with(prefix) => open.push(folder),
+                    Child::Key(_) | Child::Folder(_) => {}
+                }
+            }
+        }
+        keys.sort_unstable();
+        if is_known { Ok(keys) } else { Err(Stop::Unknown) }
+    }
+
+    /// Notes the deepest folder on the way to a key or to others with this start: while its version
+    /// stays, nothing has changed there. That holds for what was `seen` after it: if it returns
+    /// false, that must be read anew.
+    fn guard(&mut self, prefix: &str, seen: Option<u64>) -> bool {
+        let mut deepest = None;
+        let mark = self.layout.folder_mark();
+        let mut is_before = seen.is_some() && (!self.has_writes || self.marked(mark));
+        for path in self.layout.folders(prefix) {
+            match self.view.node(&path) {
+                None => {
+                    self.missing.0.push(Read::Node(path));
+                    is_before = false;
+                }
+                Some((at, node)) => {
+                    is_before &= seen.is_some_and(|seen| at < seen);
+                    deepest = node.map(|node| (path, node)).or(deepest);
+                }
+            }
+        }
+        if is_before && let Some((path, node)) = deepest {
+            self.index = self.index.max(node.modified);
+            self.guards.insert(path, Some(State::of(node)));
+        }
+        is_before
+    }
+
+    /// Leaves everything as it was read.
+    fn undo(&mut self) {
+        // A folder's version stands for what was not read.
+        let is_read = |slot: &Slot| slot.before.as_ref().is_none_or(|node| node.version != ANY);
+        self.keys.retain(|_, slot| is_read(slot));
+        for slot in self.keys.values_mut() {
+            slot.is_changed = false;
+            slot.now = slot.before.as_ref().map(|_| Record::default());
+        }
+        self.others.values_mut().for_each(|other| {
+            other.is_written = false;
+            other.now = None;
+        });
+    }
+
+    /// Demands that a mark stays as it is. Returns false if it must be read first.
+    fn marked(&mut self, path: String) -> bool {
+        let Some((_, node)) = self.view.node(&path) else {
+            self.missing.0.push(Read::Node(path));
+            return false;
+        };
+        self.guards.insert(path, node.map(State::of));
+        true
+    }
+
+    /// Whether a folder that was read before a key proves that the key has not changed.
+    fn is_guarded(&self, key: &str, path: &str) -> bool {
+        let at = |path: &str| self.view.node(path).map(|(at, _)| at);
+        let is_guard = |folder: &String| self.guards.contains_key(folder) && at(folder) < at(path);
+        !self.guards.is_empty() && self.layout.folders(key).iter().any(is_guard)
+    }
+
+    /// A key as it is after the operations before this one.
+    pub(crate) fn entry(&mut self, key: &str) -> Found<Option<Entry>> {
+        if let Some(slot) = self.keys.get(key) {
+            return Ok(slot.entry(key));
+        }
+        let path = self.layout.key(key);
+        let at = |path: &str| self.view.node(path).map(|(at, _)| at);
+        let mark = self.layout.mark(key);
+        // A deletion after the mark was read is found out.
+        let is_marked = !self.has_writes || at(&mark).is_some() && at(&mark) < at(&path);
+        if self.has_writes {
+            self.marked(mark);
+        }
+        let Some((_, node)) = self.view.node(&path).filter(|_| is_marked) else {
+            self.missing.1.push(Read::Node(path));
+            return Err(Stop::Unknown);
+        };
+        let now = node.map(|node| Record::decode(&node.data));
+        let slot = Slot { before: node.cloned(), now, is_changed: false };
+        let entry = slot.entry(key);
+        self.keys.insert(key.to_owned(), slot);
+        Ok(entry)
+    }
+
+    /// Writes a key that was looked at, and shows it without its value. What is the same already is
+    /// not written, so that nobody is woken.
+    pub(crate) fn write(&mut self, key: &str, record: Record) -> Vec<Entry> {
+        let slot = self.keys.get_mut(key).expect("it was looked at");
+        slot.is_changed |= slot.now.as_ref() != Some(&record);
+        slot.now = Some(record);
+        slot.entry(key).into_iter().map(|entry| Entry { value: Bytes::new(), ..entry }).collect()
+    }
+
+    pub(crate) fn remove(&mut self, key: &str) {
+        let slot = self.keys.get_mut(key).expect("it was looked at");
+        slot.is_changed |= slot.now.is_some();
+        slot.now = None;
+    }
+
+    /// Removes a key that is there, in whatever version, if no operation has looked at it.
+    pub(crate) fn remove_unread(&mut self, key: &str) {
+        let any = Node { version: ANY, ..Node::default() };
+        let slot = Slot { before: Some(any), now: None, is_changed: true };
+        self.keys.entry(key.to_owned()).or_insert(slot);
+    }
+
+    /// A node that is no key.
+    pub(crate) fn other(&mut self, path: String) -> Found<Option<Node>> {
+        if !self.others.contains_key(&path) {
+            let Some((_, node)) = self.view.node(&path) else {
+                self.missing.1.push(Read::Node(path));
+                return Err(Stop::Unknown);
+            };
+            let now = node.map(|node| node.data.clone());
+            let other = Other { before: node.cloned(), now, is_written: false };
+            self.others.insert(path.clone(), other);
+        }
+        let other = &self.others[&path];
+        let node = || other.before.clone().unwrap_or_default();
+        Ok(other.now.clone().map(|data| Node { data, ..node() }))
+    }
+
+    /// The node that says that a session holds a key, in no older state than the key itself.
+    pub(crate) fn hold(&mut self, path: &str, key: &str) -> Found<Option<Node>> {
+        let at = |path: &str| self.view.node(path).map(|(at, _)| at);
+        if at(path) < at(&self.layout.key(key)) {
+            self.missing.1.push(Read::Node(path.to_owned()));
+            return Err(Stop::Unknown);
+        }
+        self.other(path.to_owned())
+    }
+
+    pub(crate) fn put(&mut self, path: String, now: Option<Bytes>) {
+        let other = self.others.get_mut(&path).expect("it was looked at");
+        (other.now, other.is_written) = (now, true);
+    }
+
+    pub(crate) fn clock_ms(&mut self) -> Found<i64> {
+        self.view.clock_ms().ok_or_else(|| {
+            self.missing.1.push(Read::Clock);
+            Stop::Unknown
+        })
+    }
+
+    /// All changes, and the index of what was read; or what must be read first. If an operation has
+    /// failed, there are no changes, and the proof is about all that was read.
+    pub(crate) fn finish(mut self, has_failed: bool) -> Result<(Changes, u64), Vec<Read>> {
+        if has_failed {
+            self.undo();
+        }
+        let mut changes = Changes::default();
+        let (absent, present): (Vec<_>, Vec<_>) = std::mem::take(&mut self.keys)
+            .into_iter()
+            .partition(|(_, slot)| slot.before.is_none() && slot.now.is_none());
+        for (key, _) in absent {
+            let path = self.layout.key(&key);
+            let seen = self.view.node(&path).map(|(at, _)| at);
+            if !self.guard(&key, seen) {
+                self.missing.1.push(Read::Node(path));
+            }
+        }
+        for (key, slot) in present {
+            let path = self.layout.key(&key);
+            if slot.is_changed {
+                changes.folders.extend(self.layout.folders(&key));
+                if slot.now.is_none() {
+                    changes.touched.insert(self.layout.mark(&key));
+                }
+            } else if self.is_guarded(&key, &path) {
+                continue;
+            }
+            changes.add(path, slot);
+        }
+        let (first, then) = &mut self.missing;
+        first.append(then);
+        if !first.is_empty() {
+            let mut known = BTreeSet::new();
+            first.retain(|read| known.insert(read.clone()));
+            return Err(self.missing.0);
+        }
+        for (path, other) in self.others {
+            changes.add_other(path, other);
+        }
+        changes.proof.extend(self.guards);
+        Ok((changes, self.index))
+    }
+}
+
+impl State {
+    fn of(node: &Node) -> State {
+        State { version: node.version, modified: node.modified }
+    }
+}
+
+impl Slot {
+    pub(crate) fn entry(&self, key: &str) -> Option<Entry> {
+        let Record { value, flags, locks, session } = self.now.clone()?;
+        let created = self.before.as_ref().map_or(NOW, |node| node.created);
+        let modified = self.before.as_ref().filter(|_| !self.is_changed);
+        let modified = modified.map_or(NOW, |node| node.modified);
+        Some(Entry { key: key.to_owned(), value, flags, locks, session, created, modified })
+    }
+}
+
+impl Changes {
+    fn add(&mut self, path: String, slot: Slot) {
+        let state = slot.before.as_ref().map(State::of);
+        let version = state.map(|state| (state.version != ANY).then_some(state.version));
+        match (version, slot.now) {
+            (Some(_), _) if !slot.is_changed => self.proof.push((path, state)),
+            (Some(version), Some(now)) => self.writes.push(Write::Set(path, now.encode(), version)),
+            (Some(version), None) => self.writes.push(Write::Delete(path, version)),
+            (None, Some(now)) => self.writes.push(Write::Create(path, now.encode())),
+            (None, None) => {}
+        }
+    }
+
+    fn add_other(&mut self, path: String, other: Other) {
+        match (other.before.is_some(), other.now) {
+            (true, _) if !other.is_written => self.proof.push((path, None)),
+            (true, Some(now)) => self.writes.push(Write::Set(path, now, None)),
+            (true, None) => self.writes.push(Write::Delete(path, None)),
+            (false, Some(now)) => self.writes.push(Write::Create(path, now)),
+            (false, None) => {}
+        }
+    }
+}
+
+/// The version of a node that was not read.
+const ANY: i32 = -1;

@@ -1,0 +1,56 @@
+//! Plans on a small ensemble, alone and with others in between.
+
+mod meaning;
+mod tree;
+mod turns;
+
+use crate::kv::{Entry, Layout, Node, Operation, Outcome, Plan, View};
+use bytes::Bytes;
+use tree::Tree;
+
+/// Does operations until nobody comes in between. No folder is left without its parents.
+fn run(tree: &mut Tree, operations: &[Operation]) -> Outcome {
+    loop {
+        let plan = plan(tree, operations);
+        if let Some(outcome) = tree.commit(plan) {
+            return outcome;
+        }
+    }
+}
+
+/// Reads until there is a plan.
+fn plan(tree: &Tree, operations: &[Operation]) -> Plan {
+    let mut view = View::default();
+    for _ in 0..20 {
+        match tree.layout.plan(operations, &view) {
+            Ok(plan) => return plan,
+            Err(reads) => reads.into_iter().for_each(|read| tree.answer(read, &mut view)),
+        }
+    }
+    panic!("{operations:?} reads for ever");
+}
+
+fn set(key: &str, value: &str) -> Operation {
+    let value = Bytes::copy_from_slice(value.as_bytes());
+    Operation::Set { key: key.into(), value, flags: 0, index: None }
+}
+
+fn lock(key: &str, session: &str) -> Operation {
+    Operation::Lock { key: key.into(), value: Bytes::new(), flags: 0, session: session.into() }
+}
+
+fn unlock(key: &str, session: &str) -> Operation {
+    Operation::Unlock { key: key.into(), value: Bytes::new(), flags: 0, session: session.into() }
+}
+
+fn layout() -> Layout {
+    Layout::new("/consul")
+}
+
+fn keys(outcome: &Outcome) -> Vec<&str> {
+    outcome.entries.iter().map(|entry: &Entry| &*entry.key).collect()
+}
+
+fn node(data: &str) -> Node {
+    Node { data: Bytes::copy_from_slice(data.as_bytes()), ..Node::default() }
+}

@@ -1,0 +1,127 @@
+//! Reads a state out of a member's snapshots and journal, for backups. The member may be running,
+//! and its configuration is not known.
+
+use super::MigrateError;
+use super::frozen::Frozen;
+use super::source::apply_items;
+use crate::{RecoveredSlots, SnapshotOptions, recover_slots, shown, stopped_log};
+use base::{WallTime, Zxid};
+use broadcast::{EngineKind, Item, Order};
+use std::sync::Arc;
+use storage::journal::{Identity, Options, read_journal};
+use storage::{Compression, Dirs, Disk, RecoveryOptions, list_snapshots};
+use tree::Tree;
+use wire::TxnRecord;
+use wire::quorum::{Membership, OrderedRequest};
+
+/// The data of an engine that keeps a journal.
+#[derive(Debug)]
+pub struct History<'a, D> {
+    /// It is only read.
+    pub disk: &'a D,
+    /// The engine's own directories.
+    pub dirs: Dirs,
+    /// The engine.
+    pub engine: EngineKind,
+    /// How the tree is built.
+    pub tree: tree::Config,
+    /// How snapshots are read.
+    pub recovery: RecoveryOptions,
+}
+
+impl<D: Disk> History<'_, D> {
+    /// The state after the last entry.
+    ///
+    /// # Errors
+    /// If the data is damaged or incomplete.
+    pub fn latest(&self) -> Result<Tree, MigrateError> {
+        let (tree, items) = self.after_snapshot(Zxid(i64::MAX))?;
+        self.apply(tree, items)
+    }
+
+    /// The state after this zxid; `None` if the snapshots and the journal do not lead there.
+    ///
+    /// # Errors
+    /// As for [`History::latest`].
+    pub fn after(&self, zxid: Zxid) -> Result<Option<Tree>, MigrateError> {
+        if !self.snapshots()?.iter().any(|snapshot| *snapshot <= zxid) {
+            return Ok(None);
+        }
+        let (tree, mut items) = self.after_snapshot(zxid)?;
+        items.retain(|(at, _)| *at <= zxid);
+        Ok(Some(self.apply(tree, items)?).filter(|tree| tree.last_zxid() == zxid))
+    }
+
+    /// The state before the first entry that is later than this time; `None` if the journal begins
+    /// after it.
+    ///
+    /// # Errors
+    /// As for [`History::latest`].
+    pub fn at(&self, time: WallTime) -> Result<Option<Tree>, MigrateError> {
+        // A snapshot has no time. It is early enough if the entry after it is.
+        for snapshot in self.snapshots()? {
+            let (tree, mut items) = self.after_snapshot(snapshot)?;
+            let is_later = |(_, item): &(Zxid, Item)| self.time_of(item) > Some(time.0);
+            items.truncate(items.iter().position(is_later).unwrap_or(items.len()));
+            if !items.is_empty() {
+                return self.apply(tree, items).map(Some);
+            }
+        }
+        Ok(None)
+    }
+
+    /// The newest comes first.
+    fn snapshots(&self) -> Result<Vec<Zxid>, MigrateError> {
+        let snapshots = list_snapshots(self.disk, &self.dirs.snapshots())?;
+        Ok(snapshots.into_iter().map(|snapshot| snapshot.zxid).collect())
+    }
+
+    /// The newest snapshot that is not after `zxid`, and the entries that follow it.
+    fn after_snapshot(&self, zxid: Zxid) -> Result<(Tree, Vec<(Zxid, Item)>), MigrateError> {
+        let rules = stopped_log(self.engine).expect("callers name an engine with a journal");
+        let incomplete = || MigrateError::Incomplete(self.dirs.logs());
+        let identity = read_journal(self.disk, &self.dirs.logs(), None, |_| {})?.identity;
+        let identity @ Identity { member, .. } = identity.ok_or_else(incomplete)?;
+        let disk = Frozen::until(self.disk, &self.dirs, zxid)?;
+        let unused =
+            SnapshotOptions { compression: Compression::None, digest: true, last_zxid: true };
+        let journal = (identity, Options::default());
+        let RecoveredSlots { tree, log, .. } = recover_slots(
+            &disk,
+            &self.dirs,
+            self.recovery,
+            self.tree,
+            unused,
+            journal,
+            &mut || {},
+        )?;
+        if log.is_lost {
+            return Err(incomplete());
+        }
+        // The members matter for elections only.
+        let alone = format!("server.{}=localhost:1:2", member.0);
+        let members = shown(&tree).or_else(|| Membership::of_text(alone.as_bytes(), true));
+        let items = rules.items(member, &members.ok_or_else(incomplete)?, &log)?;
+        Ok((tree, items))
+    }
+
+    fn time_of(&self, item: &Item) -> Option<i64> {
+        if self.engine.capabilities().order == Order::Requests {
+            return OrderedRequest::decode(item).ok().map(|(request, _)| request.time);
+        }
+        TxnRecord::decode(item).ok().map(|txn| txn.header.time)
+    }
+
+    fn apply(&self, mut tree: Tree, items: Vec<(Zxid, Item)>) -> Result<Tree, MigrateError> {
+        // It counts only for Totem's data of releases that did not record their settings.
+        let keeper = keeper::Config {
+            owners: self.tree.owners,
+            alone: false,
+            reconfig_enabled: true,
+            ..keeper::Config::standalone()
+        };
+        apply_items(&mut tree, self.engine.capabilities().order, &Arc::new(keeper), items)
+            .map_err(|at| MigrateError::Slot { dir: self.dirs.logs(), at })?;
+        Ok(tree)
+    }
+}

@@ -1,0 +1,156 @@
+//! Makes a stopped member the only voter of a new ensemble, after its old one has lost its quorum.
+//!
+//! The new tree is first written to a directory of its own, in ZooKeeper's format. While that copy
+//! exists no server starts, and a repeated call goes on from it. So after a crash there is the old
+//! data, or the copy, or the new data.
+
+use super::note::has_data;
+use super::source::{End, Reading, Source};
+use super::{EngineDirs, MigrateError, Migration, Standing, target};
+use crate::stopped_log;
+use base::{WallTime, Zxid};
+use broadcast::EngineKind;
+use std::path::PathBuf;
+use storage::{Dirs, Disk, Error};
+use wire::quorum::Membership;
+use wire::{ErrorCode, Txn, TxnHeader, TxnRecord};
+
+/// The data from which a new ensemble would start.
+#[allow(missing_debug_implementations)]
+pub struct Survivor {
+    engine: EngineKind,
+    source: Source,
+    /// Whether the source is the copy of an interrupted call.
+    is_copy: bool,
+}
+
+impl Survivor {
+    /// How far the data is. It includes entries that the old ensemble may never have committed.
+    #[must_use]
+    pub fn standing(&self) -> &Standing {
+        &self.source.standing
+    }
+
+    /// Whether this member was still catching up after it had lost its data.
+    #[must_use]
+    pub fn is_incomplete(&self) -> bool {
+        self.source.is_lost
+    }
+
+    /// Whether an earlier call was interrupted, and has changed the data already.
+    #[must_use]
+    pub fn is_interrupted(&self) -> bool {
+        self.is_copy
+    }
+}
+
+impl EngineDirs {
+    /// The directory of the copy from which an interrupted recovery goes on, if there is one.
+    ///
+    /// # Errors
+    /// If the disk fails.
+    pub fn interrupted_recovery<D: Disk>(&self, disk: &D) -> Result<Option<PathBuf>, Error> {
+        let copy = self.recovery_copy().member;
+        Ok(has_data(disk, &copy)?.then_some(copy.data))
+    }
+
+    /// The directories in which a recovery keeps its copy.
+    #[must_use]
+    pub fn recovery_copy(&self) -> EngineDirs {
+        EngineDirs { member: Dirs::single(self.member.data.join(COPY)) }
+    }
+}
+
+impl Migration {
+    /// Reads this member's data of `engine`, to start a new ensemble from it. Writes nothing.
+    ///
+    /// # Errors
+    /// If there is no data, or something is wrong with it.
+    pub fn survivor<D: Disk>(
+        &self,
+        disk: &D,
+        engine: EngineKind,
+    ) -> Result<Survivor, MigrateError> {
+        let is_copy = self.dirs.interrupted_recovery(disk)?.is_some();
+        let source = if is_copy {
+            self.source(disk, EngineKind::Zab, Some(&self.dirs.recovery_copy()), Reading::Anyhow)?
+        } else {
+            self.source(disk, engine, None, Reading::Anyhow)?
+        };
+        Ok(Survivor { engine, source, is_copy })
+    }
+
+    /// Replaces this member's data by that of a new ensemble, whose identity is made of `random`.
+    /// Returns the directories in which the old data is now.
+    ///
+    /// # Errors
+    /// If the disk fails. Call [`Migration::survivor`] and this again: they go on from there.
+    pub fn start_anew<D: Disk>(
+        &self,
+        disk: &D,
+        survivor: Survivor,
+        random: u64,
+        wall: WallTime,
+    ) -> Result<Vec<PathBuf>, MigrateError> {
+        let Survivor { engine, mut source, is_copy } = survivor;
+        let copy = &self.dirs.recovery_copy().member;
+        source.membership = self.alone();
+        if !is_copy {
+            advance(&mut source, self.keeper.reconfig_enabled, wall)?;
+            target::make_dirs(disk, copy, self.recovery)?;
+            target::clear(disk, copy)?;
+            target::write_epochs(disk, copy, &source)?;
+            target::write_tree(disk, copy, &source, self.snapshot)?;
+        }
+        let dirs = &self.dirs.of(engine);
+        let set_aside = target::set_aside(disk, dirs, self.dirs.free_number(disk)?)?;
+        target::make_dirs(disk, dirs, self.recovery)?;
+        source.standing.voters = source.membership.voters().collect();
+        let is_zab = stopped_log(engine).is_none();
+        if is_zab {
+            storage::mark_lost(disk, dirs, false)?;
+            // Positive, which marks the identity as confirmed.
+            let identity = (random >> 2 | 1).cast_signed();
+            storage::write_number(disk, &dirs.snapshots().join(zab::ENSEMBLE_ID), identity)?;
+        }
+        self.write(disk, engine, &source, &replication::founding_registers(self.me, random))?;
+        storage::write_text(disk, &dirs.data.join(storage::DIVERGED), None)?;
+        target::clear(disk, copy)?;
+        Ok(set_aside)
+    }
+
+    /// The membership in which this member is the only one.
+    fn alone(&self) -> Membership {
+        let me = self.me.0.cast_signed();
+        let own = self.initial.server(me).expect("a member's file lists it").to_string();
+        let line = format!("server.{me}={}", own.replacen(":observer", ":participant", 1));
+        Membership::of_text(line.as_bytes(), true).expect("it was a valid line")
+    }
+}
+
+/// Moves the tree to a zxid beyond any that the old ensemble has used. Clients that have seen the
+/// lost writes can then connect, and fencing tokens keep growing.
+fn advance(source: &mut Source, is_dynamic: bool, wall: WallTime) -> Result<(), MigrateError> {
+    let of_end = match source.standing.end {
+        End::Epoch(epoch) => epoch.cast_unsigned(),
+        End::Entry { term, .. } => term,
+    };
+    let epoch = of_end.max(source.standing.zxid.epoch().into()) + EPOCHS_SKIPPED;
+    let number = i32::try_from(epoch).map_err(|_| MigrateError::Term(epoch))?;
+    let at = Zxid(i64::from(number) << 32 | 1);
+    let version = if is_dynamic { at.0 } else { 0 };
+    let text = source.membership.clone().with_version(version).to_string();
+    // Snapshots are named after the last transaction, so this takes one that changes nothing.
+    let txn = Txn::Error(ErrorCode::SystemError.number());
+    let header =
+        TxnHeader { client_id: 0, cxid: 0, zxid: at.0, time: wall.0, op: txn.op().number() };
+    source.tree.apply(&TxnRecord { header, txn, digest: None }, &mut |_| {});
+    source.tree.init_config(text.as_bytes(), Zxid(version), wall);
+    (source.standing.zxid, source.standing.end) = (at, End::Epoch(number.into()));
+    Ok(())
+}
+
+/// The name of the directory for the copy, in `dataDir`.
+const COPY: &str = "quorate.recovery";
+/// More leader changes than the old ensemble has plausibly had without this member.
+const EPOCHS_SKIPPED: u64 = 1000;

@@ -1,0 +1,216 @@
+//! Reads the data to move: the tree to which a stopped member's data leads, and how far that is.
+
+use super::frozen::Frozen;
+use super::note::has_data;
+use super::{EngineDirs, MigrateError, Migration};
+use crate::{
+    RecentLimits, RecoveredMember, RecoveredSlots, StoppedLog, recover_member, recover_slots,
+    shown, stopped_log,
+};
+use base::Zxid;
+use broadcast::{EngineKind, Item, Order};
+use std::fmt;
+use std::sync::Arc;
+use storage::journal::{Identity, read_journal};
+use storage::{Dirs, Disk, Outcome, has_unfinished_install};
+use tree::Tree;
+use wire::TxnRecord;
+use wire::quorum::Membership;
+
+/// How far a member's data is, and what is in it. Members may each move their own data only if this
+/// is the same for all of them: the operator compares it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Standing {
+    /// The engine whose data it is.
+    pub engine: EngineKind,
+    /// The end of the log.
+    pub end: End,
+    /// The zxid of the last transaction.
+    pub zxid: Zxid,
+    /// The tree's digest.
+    pub digest: u64,
+    /// Nodes of the tree.
+    pub nodes: usize,
+    /// The number of open sessions.
+    pub sessions: usize,
+    /// The members that vote.
+    pub voters: Vec<i64>,
+}
+
+/// The end of a log, in the form in which its engine compares logs at an election.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum End {
+    /// A transaction log: the epoch of the last leader is compared first, then the zxid.
+    Epoch(i64),
+    /// A journal: the period of the last entry, which Raft calls term, is compared first, then its
+    /// index.
+    Entry {
+        /// The period of the last entry.
+        term: u64,
+        /// The index of the last entry.
+        index: u64,
+    },
+}
+
+impl fmt::Display for Standing {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "engine={}", self.engine)?;
+        match self.end {
+            End::Epoch(epoch) => write!(f, " epoch={epoch:#x}")?,
+            End::Entry { term, index } => write!(f, " term={term} index={index}")?,
+        }
+        let Standing { zxid, digest, nodes, sessions, voters, .. } = self;
+        let voters: Vec<String> = voters.iter().map(ToString::to_string).collect();
+        let voters = voters.join(",");
+        write!(f, " zxid={zxid} digest={digest} nodes={nodes} sessions={sessions} voters={voters}")
+    }
+}
+
+/// The data to move.
+pub(super) struct Source {
+    pub(super) tree: Tree,
+    pub(super) membership: Membership,
+    pub(super) standing: Standing,
+    /// Whether its member had lost its data, and had not caught up yet.
+    pub(super) is_lost: bool,
+}
+
+/// What the data must be like.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Reading {
+    /// It holds all that its member has acknowledged, and its members suit every engine.
+    Whole,
+    /// It is the last that there is.
+    Anyhow,
+}
+
+impl Migration {
+    /// Reads the data of an engine in these directories, or in this member's own.
+    pub(super) fn source<D: Disk>(
+        &self,
+        disk: &D,
+        engine: EngineKind,
+        from: Option<&EngineDirs>,
+        reading: Reading,
+    ) -> Result<Source, MigrateError> {
+        let place = from.unwrap_or(&self.dirs);
+        let dirs = &place.of(engine);
+        if !has_data(disk, dirs)? {
+            return Err(no_data(dirs, engine));
+        }
+        let (tree, end, is_lost) = match stopped_log(engine) {
+            None => self.of_txn_log(disk, dirs, engine)?,
+            Some(rules) => {
+                let order = engine.capabilities().order;
+                self.of_journal(disk, dirs, (rules, order), from.is_none())?
+            }
+        };
+        if is_lost && reading == Reading::Whole {
+            let has_journal = stopped_log(engine).is_some();
+            return Err(MigrateError::Lost(if has_journal {
+                dirs.logs()
+            } else {
+                dirs.snapshots()
+            }));
+        }
+        let mismatches = tree.digest_mismatches();
+        if mismatches > 0 {
+            return Err(MigrateError::Digest { dir: dirs.snapshots(), mismatches });
+        }
+        let membership = shown(&tree).unwrap_or_else(|| self.initial.clone());
+        if membership.has_groups() && reading == Reading::Whole {
+            return Err(MigrateError::Groups);
+        }
+        let standing = Standing {
+            engine,
+            end,
+            zxid: tree.last_zxid(),
+            digest: tree.digest(),
+            nodes: tree.node_count(),
+            sessions: tree.sessions().count(),
+            voters: membership.voters().collect(),
+        };
+        Ok(Source { tree, membership, standing, is_lost })
+    }
+
+    fn of_txn_log<D: Disk>(
+        &self,
+        disk: &D,
+        dirs: &Dirs,
+        engine: EngineKind,
+    ) -> Result<(Tree, End, bool), MigrateError> {
+        if has_unfinished_install(disk, dirs)? {
+            return Err(MigrateError::HalfInstalled(dirs.snapshots()));
+        }
+        let (disk, none) = (Frozen::new(disk), RecentLimits::NONE);
+        let (options, snapshot) = (self.recovery, self.snapshot);
+        let found =
+            recover_member(&disk, dirs, options, self.with_digest(), snapshot, none, &mut || {})?;
+        let RecoveredMember { tree, restored, durable } = found;
+        if restored.outcome != Outcome::Restored {
+            return Err(no_data(dirs, engine));
+        }
+        Ok((tree, End::Epoch(durable.current), durable.is_lost))
+    }
+
+    fn of_journal<D: Disk>(
+        &self,
+        disk: &D,
+        dirs: &Dirs,
+        (rules, order): (&dyn StoppedLog, Order),
+        is_own: bool,
+    ) -> Result<(Tree, End, bool), MigrateError> {
+        let dir = dirs.logs();
+        let survey = read_journal(disk, &dir, None, |_| {})?;
+        let Some(identity) = survey.identity else { return Err(MigrateError::Lost(dir)) };
+        if identity.cluster != self.cluster {
+            return Err(MigrateError::OtherCluster(dir));
+        }
+        if is_own && identity.member != self.me {
+            let (found, me) = (identity.member.0, self.me.0);
+            return Err(MigrateError::OtherMember { dir, found, me });
+        }
+        let journal = (identity, self.journal);
+        let (options, snapshot) = (self.recovery, self.snapshot);
+        let disk = Frozen::new(disk);
+        let found =
+            recover_slots(&disk, dirs, options, self.with_digest(), snapshot, journal, &mut || {})?;
+        let RecoveredSlots { mut tree, log, .. } = found;
+        let (term, index) = rules.end(identity.member, &self.initial, &log)?;
+        let items = rules.items(identity.member, &self.initial, &log)?;
+        apply_items(&mut tree, order, &self.keeper, items)
+            .map_err(|at| MigrateError::Slot { dir, at })?;
+        Ok((tree, End::Entry { term, index }, log.is_lost))
+    }
+
+    /// The digest is always computed, because operators compare trees by it, even if the servers do
+    /// not use it.
+    fn with_digest(&self) -> tree::Config {
+        tree::Config { digest: true, ..self.tree }
+    }
+
+    pub(super) fn identity(&self) -> Identity {
+        Identity { cluster: self.cluster, member: self.me }
+    }
+}
+
+/// Applies a journal's entries to a tree. The error is the position of a damaged one.
+pub(super) fn apply_items(
+    tree: &mut Tree,
+    order: Order,
+    keeper: &Arc<keeper::Config>,
+    items: Vec<(Zxid, Item)>,
+) -> Result<(), Zxid> {
+    if order == Order::Requests {
+        return keeper::replay(keeper, tree, items);
+    }
+    for (at, item) in items {
+        let txn = TxnRecord::decode(&item).ok().filter(|txn| Zxid(txn.header.zxid) == at);
+        tree.apply(&txn.ok_or(at)?, &mut |_| {});
+    }
+    Ok(())
+}
+
+fn no_data(dirs: &Dirs, engine: EngineKind) -> MigrateError {
+    MigrateError::NoData { dir: dirs.snapshots(), engine: engine.name().to_owned() }
+}

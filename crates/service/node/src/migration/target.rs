@@ -1,0 +1,227 @@
+//! Writes the moved data to its new place, and moves the old data aside.
+
+use super::MigrateError;
+use super::note::{aside, aside_inside};
+use super::source::{End, Source};
+use crate::{SnapshotOptions, SnapshotTask, StoppedLog};
+use base::Lsn;
+use broadcast::Base;
+use std::collections::BTreeSet;
+use std::io;
+use std::path::{Path, PathBuf};
+use storage::journal::{Identity, Journal, Options, Record};
+use storage::{
+    Dirs, Disk, Error, Recovery, RecoveryOptions, is_unfinished, make_dir, write_number,
+};
+
+/// The first directory of these that is not empty. A server would take what is in it for data.
+pub(super) fn in_use<D: Disk>(disk: &D, dirs: &Dirs) -> Result<Option<PathBuf>, Error> {
+    for dir in both(dirs) {
+        if !names(disk, &dir)?.is_empty() {
+            return Ok(Some(dir));
+        }
+    }
+    Ok(None)
+}
+
+/// Creates the directories durably.
+pub(super) fn make_dirs<D: Disk>(
+    disk: &D,
+    dirs: &Dirs,
+    options: RecoveryOptions,
+) -> Result<(), Error> {
+    let options = RecoveryOptions { create_dirs: true, ..options };
+    Recovery::open(disk.clone(), dirs.clone(), options).map(|_| ())
+}
+
+/// Removes the files in the directories. Snapshots go first: the rest is no data without them.
+pub(super) fn clear<D: Disk>(disk: &D, dirs: &Dirs) -> Result<(), Error> {
+    for dir in both(dirs) {
+        let is_snapshot = |name: &String| name.starts_with("snapshot.");
+        let (snapshots, rest): (Vec<_>, Vec<_>) =
+            names(disk, &dir)?.into_iter().partition(is_snapshot);
+        for left in [snapshots, rest].into_iter().filter(|left| !left.is_empty()) {
+            for path in left.iter().map(|name| dir.join(name)) {
+                disk.remove(&path).map_err(|source| Error::Io { path, source })?;
+            }
+            sync_dir(disk, &dir)?;
+        }
+    }
+    Ok(())
+}
+
+/// Writes ZooKeeper's epoch files, as a member has them whose log ended like the source's.
+pub(super) fn write_epochs<D: Disk>(
+    disk: &D,
+    dirs: &Dirs,
+    source: &Source,
+) -> Result<(), MigrateError> {
+    let of_zxid = u64::from(source.standing.zxid.epoch());
+    let term = match source.standing.end {
+        End::Epoch(_) => 0,
+        End::Entry { term, .. } => term,
+    };
+    let epoch = term.max(of_zxid);
+    // The next leader adds one, which must still fit.
+    let Some(number) = i32::try_from(epoch).ok().filter(|epoch| *epoch < i32::MAX) else {
+        return Err(MigrateError::Term(epoch));
+    };
+    for name in ["acceptedEpoch", "currentEpoch"] {
+        write_number(disk, &dirs.snapshots().join(name), i64::from(number))?;
+    }
+    Ok(())
+}
+
+/// Writes a journal whose log begins after the source's state.
+pub(super) fn write_journal<D: Disk>(
+    disk: &D,
+    dirs: &Dirs,
+    (rules, more): (&dyn StoppedLog, &[(&'static str, i64)]),
+    (identity, options): (Identity, Options),
+    source: &Source,
+) -> Result<(), MigrateError> {
+    let zxid = source.standing.zxid;
+    let period = u64::from(zxid.epoch()).max(1);
+    let configuration = rules.configuration(&source.membership)?;
+    let index = zxid.0.cast_unsigned();
+    let base = Base { index, period, at: zxid, configuration };
+    let history = history(source, period);
+    let found = Journal::recover(disk.clone(), dirs.logs(), identity, options)?;
+    let mut journal = found.journal;
+    let state = base.encode();
+    let registers = rules.registers(period, history).into_iter().chain(more.iter().copied());
+    let registers = registers.map(|(name, value)| Record::Register { name, value });
+    let beginning = [Record::Checkpoint { at: zxid, state: &state }];
+    for (lsn, record) in (1..).zip(registers.chain(beginning)) {
+        journal.append(Lsn(lsn), &record)?;
+    }
+    Ok(journal.close()?)
+}
+
+/// Writes the snapshot of the tree. The new data counts from then on.
+pub(super) fn write_tree<D: Disk>(
+    disk: &D,
+    dirs: &Dirs,
+    source: &Source,
+    options: SnapshotOptions,
+) -> Result<(), Error> {
+    SnapshotTask::take(disk.clone(), &dirs.snapshots(), &source.tree, options)?;
+    storage::mark_database(disk, dirs)
+}
+
+/// Moves the files in the directories to a place where no server looks. Returns these places.
+pub(super) fn set_aside<D: Disk>(
+    disk: &D,
+    dirs: &Dirs,
+    number: u32,
+) -> Result<Vec<PathBuf>, Error> {
+    let mut places = Vec::new();
+    let mut roots = vec![&dirs.data];
+    if dirs.log != dirs.data {
+        roots.push(&dirs.log);
+    }
+    for (root, dir) in roots.into_iter().zip(both(dirs)) {
+        let place = place(disk, root, &dir, number)?;
+        let left = names(disk, &dir)?;
+        let is_begun = disk.exists(&place);
+        if !left.is_empty()
+            || is_begun.map_err(|source| Error::Io { path: place.clone(), source })?
+        {
+            places.push(move_files(disk, &dir, left, (place, aside_inside(&dir, number)))?);
+        }
+    }
+    Ok(places)
+}
+
+/// Moves the files of `dir` to `place`. If the first rename shows that this crosses a border of the
+/// disk, such as a subvolume or a project's quota, they go to `inside` instead, which is in `dir`
+/// itself. Unfinished files are removed.
+fn move_files<D: Disk>(
+    disk: &D,
+    dir: &Path,
+    mut names: Vec<String>,
+    (mut place, inside): (PathBuf, PathBuf),
+) -> Result<PathBuf, Error> {
+    // Snapshots are moved first, for no server builds a state from logs alone.
+    names.sort_by_key(|name| (!name.starts_with("snapshot."), name.clone()));
+    make_place(disk, &place)?;
+    for name in names {
+        let path = dir.join(&name);
+        let mut moved = if is_unfinished(&name) {
+            disk.remove(&path)
+        } else {
+            disk.rename(&path, &place.join(&name))
+        };
+        if is_elsewhere(&moved) && place != inside {
+            place.clone_from(&inside);
+            make_place(disk, &place)?;
+            moved = disk.rename(&path, &place.join(&name));
+        }
+        moved.map_err(|source| Error::Io { path, source })?;
+    }
+    sync_dir(disk, &place)?;
+    sync_dir(disk, dir)?;
+    Ok(place)
+}
+
+fn make_place<D: Disk>(disk: &D, place: &Path) -> Result<(), Error> {
+    make_dir(disk, place)?;
+    // Even if it exists: an earlier call may have made it, and ended before it was durable.
+    place.parent().map_or(Ok(()), |above| sync_dir(disk, above))
+}
+
+/// The place for the files of `dir`, which is the `version-2` of `root`: beside it if files can be
+/// renamed to there, and else inside.
+fn place<D: Disk>(disk: &D, root: &Path, dir: &Path, number: u32) -> Result<PathBuf, Error> {
+    let inside = aside_inside(dir, number);
+    let failed = |source| Error::Io { path: inside.clone(), source };
+    if disk.exists(&inside).map_err(failed)? {
+        return Ok(inside);
+    }
+    // The file does not exist. But the system first compares the disks, so the error tells whether
+    // there are two.
+    match disk.rename(&dir.join(NO_FILE), &root.join(NO_FILE)) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(aside(root, number)),
+        renamed if is_elsewhere(&renamed) => Ok(inside),
+        renamed => renamed.map_err(failed).map(|()| aside(root, number)),
+    }
+}
+
+fn is_elsewhere(renamed: &io::Result<()>) -> bool {
+    renamed.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::CrossesDevices)
+}
+
+/// A number that only members have whose log begins with this state and these voters (FNV-1a). Its
+/// highest bit is set, so it is never one of the small numbers that have a meaning of their own.
+fn history(source: &Source, period: u64) -> u64 {
+    let (standing, first) = (&source.standing, 0xcbf2_9ce4_8422_2325_u64);
+    let voters: BTreeSet<i64> = standing.voters.iter().copied().collect();
+    let words = [standing.zxid.0.cast_unsigned(), period, standing.digest];
+    let words = words.into_iter().chain(voters.into_iter().map(i64::cast_unsigned));
+    let hash = words
+        .flat_map(u64::to_be_bytes)
+        .fold(first, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3));
+    hash | 1 << 63
+}
+
+/// The directories: that of snapshots, then that of logs if it is another.
+fn both(dirs: &Dirs) -> Vec<PathBuf> {
+    let (snapshots, logs) = (dirs.snapshots(), dirs.logs());
+    if snapshots == logs { vec![snapshots] } else { vec![snapshots, logs] }
+}
+
+/// The files of a directory; none if it is missing.
+fn names<D: Disk>(disk: &D, dir: &Path) -> Result<Vec<String>, Error> {
+    let failed = |source| Error::Io { path: dir.to_owned(), source };
+    if !disk.exists(dir).map_err(failed)? {
+        return Ok(Vec::new());
+    }
+    Ok(disk.list(dir).map_err(failed)?.into_iter().map(|entry| entry.name).collect())
+}
+
+fn sync_dir<D: Disk>(disk: &D, dir: &Path) -> Result<(), Error> {
+    disk.sync_dir(dir).map_err(|source| Error::Io { path: dir.to_owned(), source })
+}
+
+/// A name that no file has.
+const NO_FILE: &str = "new-none.tmp";

@@ -1,0 +1,54 @@
+//! A new ensemble from one member's data, also on disks that fail on the way.
+
+use super::{LAST, contents, migration, over_paxos, over_raft, tree_and_tail, zab_disk};
+use crate::migration::{EngineKind, MigrateError};
+use base::{Rng, WallTime};
+use storage::simulated::{MetadataMode, Operation, SimulatedDisk};
+
+fn rescue(disk: &SimulatedDisk, engine: EngineKind) -> Result<(), MigrateError> {
+    let survivor = migration(1).survivor(disk, engine)?;
+    migration(1).start_anew(disk, survivor, 0x4200, WallTime(0)).map(drop)
+}
+
+/// What clients have written: the configuration and the last zxid change.
+fn written(disk: &SimulatedDisk) -> Vec<String> {
+    let mut lines = contents(&tree_and_tail(disk));
+    lines.retain(|line| !line.starts_with("0x") && !line.contains("/zookeeper/config"));
+    lines
+}
+
+fn survives(make: fn(MetadataMode) -> SimulatedDisk, engine: EngineKind) {
+    let (expected, mut interrupted) = (written(&make(MetadataMode::Ordered)), 0);
+    for operation in [Operation::Write, Operation::Sync, Operation::Name, Operation::SyncDir] {
+        for budget in 0.. {
+            let disk = make([MetadataMode::Ordered, MetadataMode::Strict][budget as usize % 2]);
+            disk.fail_after(operation, budget);
+            let done = rescue(&disk, engine);
+            disk.clear_faults();
+            disk.crash(&mut Rng::new(budget));
+            if migration(1).dirs.interrupted_recovery(&disk).unwrap().is_some() {
+                assert!(done.is_err(), "{operation:?} {budget}: the copy is still there");
+                interrupted += 1;
+            } else {
+                assert_eq!(written(&disk.fork()), expected, "{operation:?} {budget}");
+            }
+            if done.is_err() {
+                rescue(&disk, engine)
+                    .unwrap_or_else(|error| panic!("{operation:?} {budget}: {error}"));
+            }
+            assert_eq!(written(&disk), expected, "{operation:?} {budget}");
+            assert!(tree_and_tail(&disk).last_zxid().epoch() > LAST.epoch() + 100);
+            if done.is_ok() {
+                break;
+            }
+        }
+    }
+    assert!(interrupted > 10, "{interrupted}");
+}
+
+#[test]
+fn an_interrupted_recovery_loses_nothing_and_can_be_finished() {
+    survives(zab_disk, EngineKind::Zab);
+    survives(over_raft, EngineKind::Raft);
+    survives(over_paxos, EngineKind::Paxos);
+}

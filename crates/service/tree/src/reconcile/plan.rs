@@ -1,0 +1,303 @@
+//! The plan for two trees in memory, a piece at a time, while others go on changing one of them.
+//!
+//! 1. Nodes that should not be there are deleted, children first.
+//! 2. Nodes are created, and get their data and access lists, parents first.
+//! 3. The counters behind the names of sequential nodes are raised to where they were. Otherwise new
+//!    nodes would sort before old ones, and queues would lose their order.
+//! 4. Quotas come last, so that they are not in the way.
+//!
+//! What servers write for themselves stays as it is: the members of the ensemble, and what quotas
+//! count.
+
+use crate::reconcile::removals::is_above;
+use crate::reconcile::{Fate, InTheWay, Present, Removals, Step, Steps, Wanted, difference};
+use crate::{NodeIndex, Tree, Walk};
+use wire::{Acl, OwnerKind, parent_and_name};
+
+/// The changes that make a tree like the wanted one.
+#[derive(Debug)]
+pub struct Plan<'a> {
+    wanted: &'a Tree,
+    stage: Stage,
+    obstacles: Obstacles,
+    /// By how much counters may still be raised.
+    raises_left: i32,
+}
+
+/// What has to be done next.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Next {
+    /// To send the steps, if there are any, and ask again.
+    Steps,
+    /// The same. But before the next question all steps must have been done or refused.
+    Settle,
+    /// To send the last steps.
+    Done,
+    /// To begin again: this is not the tree with which the plan began.
+    OtherTree,
+}
+
+/// What cannot be as it was.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Obstacles {
+    /// An ephemeral node that is where an ordinary one should be, if there are such ones.
+    pub in_the_way: Option<String>,
+    /// How many counters of sequential names are too far behind to be raised.
+    pub counters: usize,
+}
+
+#[derive(Debug)]
+enum Stage {
+    Removing(Walk, Removals),
+    /// With the last node that an ephemeral one is in the way of.
+    Filling(Walk, String),
+    Counting(Walk, Vec<Raise>),
+    Quotas(Vec<String>),
+    Over,
+}
+
+/// A counter that is behind: children are made and deleted until it is not.
+#[derive(Debug)]
+struct Raise {
+    path: String,
+    by: i32,
+}
+
+impl<'a> Plan<'a> {
+    /// Begins a plan that makes `live` like `wanted`.
+    #[must_use]
+    pub fn new(wanted: &'a Tree, live: &Tree) -> Plan<'a> {
+        let stage = Stage::Removing(live.begin_walk(), Removals::default());
+        Plan { wanted, stage, obstacles: Obstacles::default(), raises_left: RAISES_MAX }
+    }
+
+    /// What cannot be as it was, so far.
+    #[must_use]
+    pub fn obstacles(&self) -> &Obstacles {
+        &self.obstacles
+    }
+
+    /// Adds the next steps. It looks at a few hundred nodes, so that `live` can be locked meanwhile.
+    pub fn next(&mut self, live: &Tree, steps: &mut Vec<Step>) -> Next {
+        let wanted = self.wanted;
+        match &mut self.stage {
+            Stage::Removing(walk, removals) => {
+                let more = live.walk_next(walk, NODES_MAX, &mut |node| {
+                    let path = &*node.path;
+                    removals.visit(path, fate(wanted, live, path), ANY, steps);
+                });
+                if more {
+                    return Next::Steps;
+                }
+                if !walk.is_done() {
+                    return Next::OtherTree;
+                }
+                removals.end(steps);
+                self.stage = Stage::Filling(wanted.begin_walk(), String::new());
+                Next::Settle
+            }
+            Stage::Filling(walk, blocked) => {
+                let more = wanted.walk_next(walk, NODES_MAX, &mut |node| {
+                    let path = &*node.path;
+                    if is_servers_own(path) || is_above(blocked, path) {
+                        return;
+                    }
+                    match fill(wanted, live, path) {
+                        Ok(more) => steps.extend(more),
+                        Err(InTheWay) => path.clone_into(blocked),
+                    }
+                });
+                if !blocked.is_empty() {
+                    self.obstacles.in_the_way.get_or_insert_with(|| blocked.clone());
+                }
+                if more {
+                    return Next::Steps;
+                }
+                self.stage = Stage::Counting(wanted.begin_walk(), Vec::new());
+                Next::Settle
+            }
+            Stage::Counting(..) => self.count(live, steps),
+            Stage::Quotas(paths) => {
+                let rest = paths.split_off(paths.len().min(NODES_MAX));
+                for path in std::mem::replace(paths, rest) {
+                    steps.extend(fill(wanted, live, &path).into_iter().flatten());
+                }
+                if paths.is_empty() {
+                    self.stage = Stage::Over;
+                }
+                Next::Steps
+            }
+            Stage::Over => Next::Done,
+        }
+    }
+
+    /// What is left to do of a step that was refused: nothing if others have done it meanwhile.
+    #[must_use]
+    pub fn again(&self, live: &Tree, step: &Step) -> Vec<Step> {
+        let path = step.path();
+        if self.wanted.find(path).is_some() && !matches!(step, Step::Delete { .. }) {
+            return fill(self.wanted, live, path).into_iter().flatten().collect();
+        }
+        match (step, live.find(path)) {
+            (Step::Delete { .. }, Some(node)) if !is_ephemeral(live, node) => vec![step.clone()],
+            _ => Vec::new(),
+        }
+    }
+
+    fn count(&mut self, live: &Tree, steps: &mut Vec<Step>) -> Next {
+        let Stage::Counting(walk, raises) = &mut self.stage else { return Next::Done };
+        if let Some(raise) = raises.last_mut() {
+            let by = raise.by.min(NODES_MAX as i32);
+            (0..by).for_each(|_| steps.extend(raising(&raise.path)));
+            raise.by -= by;
+            if raise.by == 0 {
+                raises.pop();
+            }
+            return Next::Steps;
+        }
+        let (wanted, left, obstacles) = (self.wanted, &mut self.raises_left, &mut self.obstacles);
+        let more = wanted.walk_next(walk, NODES_MAX, &mut |node| {
+            let Some(now) = live.find(&node.path).filter(|_| !is_servers_own(&node.path)) else {
+                return;
+            };
+            let by = node.stat.cversion.saturating_sub(live.stat_persisted(now).cversion);
+            if by <= 0 || is_ephemeral(live, now) {
+                return;
+            }
+            if by > *left {
+                obstacles.counters += 1;
+                return;
+            }
+            *left -= by;
+            raises.push(Raise { path: node.path.into_owned(), by });
+        });
+        if !more && raises.is_empty() {
+            self.stage = Stage::Quotas(quotas(wanted));
+        }
+        Next::Steps
+    }
+}
+
+/// What becomes of a node that is there.
+fn fate(wanted: &Tree, live: &Tree, path: &str) -> Fate {
+    let Some(now) = live.find(path) else { return Fate::Stays };
+    if is_ephemeral(live, now) {
+        return Fate::Ephemeral;
+    }
+    if is_servers_own(path) && !is_quota(path) {
+        return Fate::Stays;
+    }
+    let Some(node) = wanted.find(path) else { return Fate::Goes };
+    // A node keeps its kind while it exists, and exists while something below it does.
+    let is_other = wanted.owner(node) != live.owner(now) && !holds_ephemerals(live, now);
+    if is_other || has_other_limits(wanted, live, path) { Fate::Goes } else { Fate::Stays }
+}
+
+/// Whether a node has the limits of a quota that changes, or what is counted for it. A count is
+/// right only if it begins with its quota, so both nodes are made again.
+fn has_other_limits(wanted: &Tree, live: &Tree, path: &str) -> bool {
+    let Some((top, LIMITS_NAME | STATS_NAME)) = parent_and_name(path).filter(|_| is_quota(path))
+    else {
+        return false;
+    };
+    let path = format!("{top}/{LIMITS_NAME}");
+    let limits =
+        |tree: &Tree| tree.find(&path).and_then(|node| tree.data(node)).map(<[u8]>::to_vec);
+    limits(wanted) != limits(live)
+}
+
+/// What makes a node as it is wanted.
+///
+/// # Errors
+/// If an ephemeral node is there, or above it.
+fn fill(
+    wanted: &Tree,
+    live: &Tree,
+    path: &str,
+) -> Result<impl Iterator<Item = Step> + use<>, InTheWay> {
+    let node = wanted.find(path).filter(|node| !is_ephemeral(wanted, *node));
+    let steps = node.map(|node| steps(wanted, node, live, path)).transpose()?;
+    let Steps { node, list } = steps.unwrap_or_default();
+    Ok(node.into_iter().chain(list))
+}
+
+fn steps(wanted: &Tree, node: NodeIndex, live: &Tree, path: &str) -> Result<Steps, InTheWay> {
+    let now = live.find(path);
+    let above = parent_and_name(path).and_then(|(parent, _)| live.find(parent));
+    if now.or(above).is_some_and(|node| is_ephemeral(live, node)) {
+        return Err(InTheWay);
+    }
+    let present = now.map(|node| Present {
+        data: live.data(node),
+        acl: live.acl(node),
+        is_ephemeral: false,
+        version: ANY,
+        aversion: ANY,
+    });
+    // What a quota has counted is the servers' to write.
+    let is_count = is_quota(path) && path.ends_with(STATS_NAME);
+    let data = present.filter(|_| is_count).map_or(wanted.data(node), |present| present.data);
+    let wanted = Wanted { data, acl: wanted.acl(node), kind: wanted.owner(node) };
+    difference(if path.is_empty() { "/" } else { path }, &wanted, present.as_ref())
+}
+
+fn is_ephemeral(tree: &Tree, node: NodeIndex) -> bool {
+    matches!(tree.owner(node), OwnerKind::Ephemeral(_))
+}
+
+/// Whether there is an ephemeral node below this one.
+fn holds_ephemerals(tree: &Tree, node: NodeIndex) -> bool {
+    let mut waiting = vec![node];
+    while let Some(node) = waiting.pop() {
+        if is_ephemeral(tree, node) {
+            return true;
+        }
+        waiting.extend(tree.children(node).filter_map(|name| tree.child(node, name)));
+    }
+    false
+}
+
+/// The steps that raise the sequence counter of a parent by one.
+#[must_use]
+pub fn raising(parent: &str) -> [Step; 2] {
+    let path = format!("{}/{COUNTED_NAME}", parent.trim_end_matches('/'));
+    let (data, acl, kind) = (None, Acl::open(), OwnerKind::Persistent);
+    [Step::Create { path: path.clone(), data, acl, kind }, Step::Delete { path, version: ANY }]
+}
+
+/// The nodes of all quotas: each behind its parent, and the limits before what is counted.
+fn quotas(wanted: &Tree) -> Vec<String> {
+    let mut paths = Vec::new();
+    for quota in wanted.quotas() {
+        let top = format!("{QUOTA_ROOT}{}", quota.path);
+        let above = top.match_indices('/').skip(3).map(|(at, _)| top[..at].to_owned());
+        paths.extend(above);
+        paths.extend([LIMITS_NAME, STATS_NAME].map(|name| format!("{top}/{name}")));
+        paths.push(top);
+    }
+    paths.sort_unstable();
+    paths.dedup();
+    paths
+}
+
+/// Whether a node is the servers' business, and no client's.
+fn is_servers_own(path: &str) -> bool {
+    path.strip_prefix("/zookeeper").is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+}
+
+/// Whether a node belongs to a quota.
+fn is_quota(path: &str) -> bool {
+    path.strip_prefix(QUOTA_ROOT).is_some_and(|rest| rest.starts_with('/'))
+}
+
+const QUOTA_ROOT: &str = "/zookeeper/quota";
+const LIMITS_NAME: &str = "zookeeper_limits";
+const STATS_NAME: &str = "zookeeper_stats";
+/// The name of a child that exists only inside of a transaction.
+const COUNTED_NAME: &str = "quorate-restore";
+/// The version that stands for any: what is wanted replaces whatever is there.
+const ANY: i32 = -1;
+/// How many nodes are looked at in one piece. It takes less than a millisecond.
+const NODES_MAX: usize = 256;
+/// By how much counters are raised altogether. Each raise takes about 150 bytes in the log.
+const RAISES_MAX: i32 = 1_000_000;

@@ -1,0 +1,246 @@
+//! Random trees become equal, by steps that a server would accept.
+
+use crate::reconcile::{Next, Plan, Step, batch_len};
+use crate::{Config, Tree};
+use base::{Rng, SessionId};
+use jute::{Encode, Reader, put_int};
+use std::collections::BTreeMap;
+use wire::{
+    Acl, Acls, CreateKind, CreateTxn, Id, OwnerKind, OwnerRules, Txn, TxnHeader, TxnRecord,
+};
+
+const SEEDS: u64 = 300;
+/// Few names, so that the trees have much in common. One sorts between a node and its children.
+const NAMES: [&str; 5] = ["a", "a-b", "b", "c", "quota"];
+
+fn tree() -> Tree {
+    let owners = OwnerRules { extended_types: true, emulate_353_ttl: false };
+    Tree::new(Config { digest: false, owners })
+}
+
+fn apply(tree: &mut Tree, txn: Txn<'_>) {
+    let (zxid, op) = (tree.last_zxid().0 + 1, txn.op().number());
+    let header = TxnHeader { client_id: 7, cxid: 1, zxid, time: zxid, op };
+    tree.apply(&TxnRecord { header, txn, digest: None }, &mut |_| {});
+}
+
+/// Does a step as a server would, which refuses what cannot be done.
+fn take(tree: &mut Tree, step: &Step) {
+    let node = tree.find(step.path());
+    let list = |acl: &[Acl]| {
+        let mut bytes = Vec::new();
+        put_int(&mut bytes, acl.len() as i32);
+        acl.iter().for_each(|entry| entry.encode(&mut bytes));
+        bytes
+    };
+    match step {
+        Step::Create { path, data, acl, kind } => {
+            let parent = tree.find(wire::parent_and_name(path).unwrap().0).unwrap();
+            assert!(node.is_none() && !is_ephemeral(tree, parent), "{step:?}");
+            let (kind, ephemeral) = match kind {
+                OwnerKind::Persistent => (CreateKind::Create, false),
+                OwnerKind::Ephemeral(_) => (CreateKind::Create, true),
+                OwnerKind::Container => (CreateKind::Container, false),
+                OwnerKind::Ttl(ms) => (CreateKind::Ttl(*ms), false),
+            };
+            let (path, data, bytes) = (path.into(), data.as_deref(), list(acl));
+            let acl = Acls::decode(&mut Reader::new(&bytes)).unwrap().unwrap();
+            let create = CreateTxn { kind, path, data, acl, ephemeral, parent_cversion: -1 };
+            apply(tree, Txn::Create(create));
+        }
+        Step::Set { path, data, .. } => {
+            let version = tree.stat(node.unwrap()).version + 1;
+            let (path, data) = (path.into(), data.as_deref());
+            apply(tree, Txn::SetData { path, data, version, reconfig: false });
+        }
+        Step::Delete { path, .. } => {
+            assert_eq!(tree.num_children(node.unwrap()), 0, "{step:?}");
+            apply(tree, Txn::Delete { path: path.into(), by_reaper: false });
+        }
+        Step::SetAcl { path, acl, .. } => {
+            let (version, bytes) = (tree.stat(node.unwrap()).aversion + 1, list(acl));
+            let acl = Acls::decode(&mut Reader::new(&bytes)).unwrap().unwrap();
+            apply(tree, Txn::SetAcl { path: path.into(), acl, version });
+        }
+    }
+}
+
+fn is_ephemeral(tree: &Tree, node: crate::NodeIndex) -> bool {
+    matches!(tree.owner(node), OwnerKind::Ephemeral(_))
+}
+
+/// A step that some client might have done.
+fn random_step(rng: &mut Rng, tree: &Tree) -> Option<Step> {
+    let depth = rng.between(1, 4);
+    let path: String = (0..depth).map(|_| format!("/{}", rng.pick(&NAMES))).collect();
+    let data = rng.percent(80).then(|| vec![rng.below(3) as u8].into());
+    let closed = vec![Acl { perms: 3, id: Id::new("sasl", "nobody/here@KNOWS") }];
+    let acl = if rng.percent(70) { Acl::open() } else { closed };
+    let node = tree.find(&path);
+    let Some(node) = node else {
+        let parent = tree.find(wire::parent_and_name(&path)?.0)?;
+        let kinds = [
+            OwnerKind::Persistent,
+            OwnerKind::Persistent,
+            OwnerKind::Ephemeral(SessionId(7)),
+            OwnerKind::Container,
+            OwnerKind::Ttl(9),
+        ];
+        let kind = *rng.pick(&kinds);
+        return (!is_ephemeral(tree, parent)).then_some(Step::Create { path, data, acl, kind });
+    };
+    Some(match rng.below(4) {
+        0 => Step::SetAcl { path, acl, version: -1 },
+        1 if tree.num_children(node) == 0 => Step::Delete { path, version: -1 },
+        _ => Step::Set { path, data, version: -1 },
+    })
+}
+
+fn change(rng: &mut Rng, tree: &mut Tree, steps: u64) {
+    for _ in 0..steps {
+        if let Some(step) = random_step(rng, tree) {
+            take(tree, &step);
+        }
+    }
+}
+
+fn limit(tree: &mut Tree, path: &str, limits: &str) {
+    let top = format!("/zookeeper/quota{path}");
+    let (acl, kind) = (Acl::open(), OwnerKind::Persistent);
+    let names = [String::new(), "/zookeeper_limits".to_owned(), "/zookeeper_stats".to_owned()];
+    for name in names {
+        let (path, data) = (format!("{top}{name}"), Some(limits.to_owned().into()));
+        take(tree, &Step::Create { path, data, acl: acl.clone(), kind });
+    }
+}
+
+/// All that a restore brings back, by path.
+fn seen(tree: &Tree) -> BTreeMap<String, String> {
+    let (mut walk, mut seen) = (tree.begin_walk(), BTreeMap::new());
+    while tree.walk_next(&mut walk, 100, &mut |record| {
+        let node = tree.find(&record.path).unwrap();
+        let (data, acl, kind) = (record.data, tree.acl(node), tree.owner(node));
+        let acl = acl.filter(|acl| *acl != Acl::open());
+        seen.insert(record.path.into_owned(), format!("{data:?} {acl:?} {kind:?}"));
+    }) {}
+    seen
+}
+
+/// Carries out a plan. Returns how many steps it had.
+fn reconcile(wanted: &Tree, live: &mut Tree) -> usize {
+    let (mut plan, mut steps, mut count) = (Plan::new(wanted, live), Vec::new(), 0);
+    loop {
+        let next = plan.next(live, &mut steps);
+        assert_ne!(next, Next::OtherTree);
+        count += steps.len();
+        steps.drain(..).for_each(|step| take(live, &step));
+        if next == Next::Done {
+            return count;
+        }
+    }
+}
+
+#[test]
+fn after_a_plan_the_trees_are_equal() {
+    for seed in 0..SEEDS {
+        let rng = &mut Rng::new(seed);
+        let mut wanted = tree();
+        change(rng, &mut wanted, 150);
+        if rng.percent(50) {
+            limit(&mut wanted, "/a", "count=5,bytes=-1");
+        }
+        let mut live = tree();
+        change(rng, &mut live, 150);
+        if rng.percent(50) {
+            limit(&mut live, "/a", "count=6,bytes=-1");
+        }
+        // Without sessions in the tree, everything comes back.
+        let has_sessions = rng.percent(50);
+        if !has_sessions {
+            let ephemerals: Vec<String> = live.ephemerals(SessionId(7)).collect();
+            for path in ephemerals {
+                take(&mut live, &Step::Delete { path, version: -1 });
+            }
+        }
+        let ephemerals: Vec<String> = live.ephemerals(SessionId(7)).collect();
+        let wanted_ephemerals: Vec<String> = wanted.ephemerals(SessionId(7)).collect();
+        reconcile(&wanted, &mut live);
+        let kept: Vec<String> = live.ephemerals(SessionId(7)).collect();
+        assert_eq!(kept, ephemerals, "seed {seed}: sessions keep their nodes");
+        let (mut expected, found) = (seen(&wanted), seen(&live));
+        expected.retain(|path, _| !wanted_ephemerals.contains(path));
+        if !has_sessions {
+            let usage = "/zookeeper/quota/a/zookeeper_stats";
+            assert_eq!(live.quota("/a"), expected_quota(&wanted, &live), "seed {seed}");
+            expected.remove(usage);
+            assert!(found.iter().filter(|(path, _)| *path != usage).eq(&expected), "seed {seed}");
+        }
+        for path in found.keys().filter(|path| !expected.contains_key(*path)) {
+            let holds = |kept: &String| kept.starts_with(path);
+            assert!(
+                path.ends_with("_stats") || kept.iter().any(holds),
+                "seed {seed}: {path} stays"
+            );
+        }
+        for path in expected.keys().filter(|path| !path.starts_with("/zookeeper")) {
+            let is_below = |kept: &String| path.starts_with(kept);
+            let Some(node) = live.find(path) else {
+                assert!(kept.iter().any(is_below), "seed {seed}: {path} is missing");
+                continue;
+            };
+            let count = |tree: &Tree, node| tree.stat_persisted(node).cversion;
+            let before = count(&wanted, wanted.find(path).unwrap());
+            let is_behind = count(&live, node) < before && !is_ephemeral(&live, node);
+            assert!(!is_behind, "seed {seed}: the counter of {path} is behind");
+        }
+        assert_eq!(reconcile(&wanted, &mut live), 0, "seed {seed}: a second plan has steps");
+    }
+}
+
+/// The wanted limits, and what is really there.
+fn expected_quota(wanted: &Tree, live: &Tree) -> Option<crate::Quota> {
+    let mut quota = wanted.quota("/a")?;
+    let mut fresh = tree();
+    reconcile(live, &mut fresh);
+    quota.usage = fresh.quota("/a")?.usage;
+    Some(quota)
+}
+
+#[test]
+fn what_was_refused_is_planned_again_only_if_it_is_still_needed() {
+    let (mut wanted, mut live) = (tree(), tree());
+    let create = |path: &str, data: &'static str| Step::Create {
+        path: path.to_owned(),
+        data: Some(data.into()),
+        acl: Acl::open(),
+        kind: OwnerKind::Persistent,
+    };
+    let delete = |path: &str| Step::Delete { path: path.to_owned(), version: -1 };
+    take(&mut wanted, &create("/a", "1"));
+    let plan = Plan::new(&wanted, &live);
+    assert_eq!(plan.again(&live, &create("/a", "1")), [create("/a", "1")]);
+    assert_eq!(plan.again(&live, &delete("/b")), []);
+    take(&mut live, &create("/a", "2"));
+    take(&mut live, &create("/b", ""));
+    let set = Step::Set { path: "/a".to_owned(), data: Some("1".into()), version: -1 };
+    assert_eq!(plan.again(&live, &create("/a", "1")), [set]);
+    assert_eq!(plan.again(&live, &delete("/b")), [delete("/b")]);
+}
+
+#[test]
+fn a_batch_ends_at_its_limits_and_never_within_a_pair() {
+    let create = |path: &str| Step::Create {
+        path: path.to_owned(),
+        data: Some(vec![0; 1000].into()),
+        acl: Acl::open(),
+        kind: OwnerKind::Persistent,
+    };
+    let delete = |path: &str| Step::Delete { path: path.to_owned(), version: -1 };
+    let list = Step::SetAcl { path: "/a".to_owned(), acl: Acl::open(), version: -1 };
+    let steps = [create("/a"), create("/b"), delete("/b"), list.clone()];
+    assert_eq!(batch_len(&steps, 10, 100), 1, "one step always fits");
+    assert_eq!(batch_len(&steps, 10, 1500), 1);
+    assert_eq!(batch_len(&steps, 2, 1 << 20), 3, "the pair stays together");
+    assert_eq!(batch_len(&steps, 10, 1 << 20), 3, "an access list is changed by itself");
+    assert_eq!(batch_len(&steps[3..], 10, 1 << 20), 1);
+}

@@ -1,0 +1,346 @@
+//! A bank in PostgreSQL and MariaDB whose tellers move money between both, while tellers, databases and
+//! members of the ensemble are killed and stand still.
+//!
+//! Each transfer notes its name in both databases, with the money. So the databases say what has
+//! happened, and every answer that a teller was given can be held against them.
+
+mod front;
+
+use crate::ensemble::Ensemble;
+use crate::partitions::config;
+use crate::servers::{Kind, free_port};
+use crate::signals::signal;
+use anyhow::{Context, Result, bail, ensure};
+use base::Rng;
+use front::Front;
+use quorate_client::Client;
+use quorate_tx::{Coordinator, Error, MariaDb, Postgres};
+use rustix::process::Signal;
+use std::collections::BTreeSet;
+use std::fmt;
+use std::io::{BufRead, BufReader};
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+use std::sync::mpsc::{Receiver, Sender, channel};
+use std::thread;
+use std::time::{Duration, Instant};
+use test_env::databases::{Kind as Software, Server};
+use tokio::runtime::Runtime;
+
+/// What has happened in all.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Report {
+    /// Transfers whose tellers were told that they have committed.
+    pub committed: usize,
+    /// Those that were rolled back.
+    pub aborted: usize,
+    /// Those whose tellers got no answer, or were told that nobody knows it yet.
+    pub unanswered: usize,
+    /// Processes that were killed or stood still.
+    pub faults: usize,
+    /// How long something was in doubt after the last fault.
+    pub recovery: Duration,
+}
+
+/// What moves the money.
+#[derive(Clone, Copy, Debug)]
+pub enum Tellers<'a> {
+    /// This program, which calls [`tell`].
+    Rust(&'a Path),
+    /// The Python client, through two servers of the API and PgBouncer. PostgreSQL fails over too.
+    Python,
+}
+
+/// What a teller says of a transfer.
+struct Told {
+    transfer: String,
+    outcome: String,
+}
+
+/// The processes of a bank.
+struct Bank {
+    postgres: Server,
+    mariadb: Server,
+    ensemble: Ensemble,
+    tellers: Vec<Child>,
+    /// The program of Rust tellers, or what Python tellers need.
+    program: std::path::PathBuf,
+    front: Option<Front>,
+    told: Sender<Told>,
+    hired: usize,
+}
+
+/// Runs a bank for this time.
+///
+/// # Errors
+/// If money is lost or made, an answer was wrong, or something stays in doubt.
+pub fn run(tellers: Tellers<'_>, time: Duration, seed: u64) -> Result<Report> {
+    let mut rng = Rng::new(seed);
+    let (told, answers) = channel();
+    let mut bank = Bank::open(tellers, told)?;
+    let (end, mut faults) = (Instant::now() + time, 0);
+    while Instant::now() < end || faults < FAULTS_MIN {
+        thread::sleep(Duration::from_millis(rng.between(100, 1_500)));
+        match &mut bank.front {
+            Some(front) if faults % 2 == 1 => {
+                front.strike(faults / 2, &mut bank.postgres, &mut rng)?
+            }
+            _ => bank.strike(&mut rng)?,
+        }
+        faults += 1;
+    }
+    bank.tellers.iter().try_for_each(|teller| signal(teller, Signal::CONT))?;
+    // They get some time to work without faults: all of that must succeed in the end.
+    thread::sleep(Duration::from_secs(1));
+    let calm = Instant::now();
+    for mut teller in std::mem::take(&mut bank.tellers) {
+        teller.kill()?;
+        teller.wait()?;
+    }
+    let recovered =
+        bank.front.as_ref().map_or_else(|| bank.recover(), |front| front.recover(RECOVERY_MAX));
+    let recovery = calm.elapsed();
+    // What the databases have says more than a transaction that is left.
+    let report = bank.judge(&answers)?;
+    recovered?;
+    Ok(Report { faults, recovery, ..report })
+}
+
+impl Bank {
+    fn open(kind: Tellers<'_>, told: Sender<Told>) -> Result<Bank> {
+        let mut postgres = Server::new(Software::Postgres, &[])?;
+        postgres.listen_at(free_port()?);
+        postgres.start_again()?;
+        let mariadb = Server::start(Software::MariaDb, &[])?;
+        let accounts = "CREATE TABLE accounts (id INT PRIMARY KEY, balance INT NOT NULL)";
+        let transfers = "CREATE TABLE transfers (name VARCHAR(60) PRIMARY KEY)";
+        let rows: Vec<String> = (0..ACCOUNTS).map(|id| format!("({id}, 1000)")).collect();
+        let rows = format!("INSERT INTO accounts VALUES {}", rows.join(","));
+        for sql in [accounts, transfers, &rows] {
+            postgres.run(sql)?;
+        }
+        let all = [accounts, transfers, &rows].join("; ");
+        mariadb.run(&format!("CREATE DATABASE bank; USE bank; {all}"))?;
+        let mut ensemble = Ensemble::new(&[Kind::QUORATE, Kind::QUORATE, Kind::QUORATE], config())?;
+        ensemble.start_all()?;
+        ensemble.wait_for_all()?;
+        let (tellers, program, front) = (Vec::new(), std::path::PathBuf::new(), None);
+        let mut bank =
+            Bank { postgres, mariadb, ensemble, tellers, program, front, told, hired: 0 };
+        match kind {
+            Tellers::Rust(program) => program.clone_into(&mut bank.program),
+            Tellers::Python => {
+                bank.front = Some(Front::start(&bank.servers(), &bank.postgres, &bank.mariadb)?)
+            }
+        }
+        for _ in 0..TELLERS {
+            let teller = bank.hire()?;
+            bank.tellers.push(teller);
+        }
+        Ok(bank)
+    }
+
+    fn servers(&self) -> String {
+        let addresses = self.ensemble.addresses().into_iter().map(|address| address.to_string());
+        addresses.collect::<Vec<_>>().join(",")
+    }
+
+    fn hire(&mut self) -> Result<Child> {
+        self.hired += 1;
+        let mut teller = Command::new(&self.program);
+        teller.args(["--teller", &self.hired.to_string(), &self.servers()]);
+        teller.args([self.postgres.parameters("postgres"), self.mariadb.parameters("bank")]);
+        if let Some(front) = &self.front {
+            teller = front.teller(self.hired, &self.mariadb)?;
+        }
+        let mut teller = teller.stdout(Stdio::piped()).stderr(Stdio::null()).spawn()?;
+        let lines = BufReader::new(teller.stdout.take().context("no output")?).lines();
+        let told = self.told.clone();
+        thread::spawn(move || {
+            for line in lines.map_while(Result::ok) {
+                if let Some((transfer, outcome)) = line.split_once(' ') {
+                    let (transfer, outcome) = (transfer.to_owned(), outcome.to_owned());
+                    let _ = told.send(Told { transfer, outcome });
+                }
+            }
+        });
+        Ok(teller)
+    }
+
+    /// One process is killed, or stands still for a while. It is back when this returns, but for
+    /// tellers: a paused one goes on at the next fault that meets it.
+    fn strike(&mut self, rng: &mut Rng) -> Result<()> {
+        let teller = rng.below(TELLERS as u64) as usize;
+        let member = rng.below(3) as usize;
+        let a_while = Duration::from_millis(rng.between(10, 2_500));
+        match rng.below(10) {
+            0..=2 => {
+                self.tellers[teller].kill()?;
+                self.tellers[teller].wait()?;
+                self.tellers[teller] = self.hire()?;
+            }
+            3 => signal(&self.tellers[teller], Signal::STOP)?,
+            4 => signal(&self.tellers[teller], Signal::CONT)?,
+            5 | 6 => {
+                let is_postgres = rng.one_in(2);
+                let server = if is_postgres { &mut self.postgres } else { &mut self.mariadb };
+                server.kill()?;
+                thread::sleep(a_while / 4);
+                server.start_again()?;
+            }
+            7 => {
+                let server = if rng.one_in(2) { &self.postgres } else { &self.mariadb };
+                server.pause(true)?;
+                thread::sleep(a_while);
+                server.pause(false)?;
+            }
+            8 => {
+                self.ensemble.kill(member)?;
+                thread::sleep(a_while);
+                self.ensemble.start(member)?;
+            }
+            _ => {
+                self.ensemble.pause(member)?;
+                thread::sleep(a_while);
+                self.ensemble.resume(member)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Has one more process finish what the tellers have left.
+    fn recover(&self) -> Result<()> {
+        let begun = Instant::now();
+        Runtime::new()?.block_on(async {
+            let bank = Postgres::new("bank", &self.postgres.parameters("postgres"))?;
+            let branch = MariaDb::new("branch", &self.mariadb.parameters("bank"))?;
+            let client = Client::builder(&self.servers()).session_timeout(SESSION);
+            let setup = Coordinator::with(client).database(&bank).database(&branch);
+            let coordinator = setup.sweep_every(None).start().await?;
+            loop {
+                let swept = coordinator.sweep().await;
+                let survey = coordinator.survey().await;
+                if survey
+                    .as_ref()
+                    .is_ok_and(|survey| survey.branches.is_empty() && survey.records.is_empty())
+                {
+                    let reports = survey.map(|survey| survey.reports).unwrap_or_default();
+                    ensure!(reports.is_empty(), "nobody has interfered: {reports:?}");
+                    return Ok(());
+                }
+                ensure!(begun.elapsed() < RECOVERY_MAX, "in doubt: {swept:?} {survey:?}");
+                tokio::time::sleep(Duration::from_millis(100)).await;
+            }
+        })
+    }
+
+    /// Holds the answers against the databases.
+    fn judge(self, answers: &Receiver<Told>) -> Result<Report> {
+        let list = |text: String| text.lines().map(str::to_owned).collect::<BTreeSet<_>>();
+        let here = list(self.postgres.run("SELECT name FROM transfers")?);
+        let there = list(self.mariadb.run("USE bank; SELECT name FROM transfers")?);
+        let odd: Vec<&String> = here.symmetric_difference(&there).take(5).collect();
+        ensure!(odd.is_empty(), "only one database has {odd:?}");
+        let sum = "SELECT sum(balance) FROM accounts";
+        let here_sum: i64 = self.postgres.run(sum)?.parse()?;
+        let there_sum: i64 = self.mariadb.run(&format!("USE bank; {sum}"))?.parse()?;
+        ensure!(here_sum + there_sum == 2 * 1_000 * ACCOUNTS, "{here_sum} + {there_sum}");
+        drop(self); // and with it the last sender
+        let mut report = Report::default();
+        let mut begun = 0;
+        for Told { transfer, outcome } in answers {
+            let has_happened = here.contains(&transfer);
+            match outcome.as_str() {
+                "begins" => begun += 1,
+                "committed" => {
+                    ensure!(has_happened, "{transfer} was told to have committed, and has not");
+                    report.committed += 1;
+                }
+                "aborted" => {
+                    ensure!(
+                        !has_happened,
+                        "{transfer} was told to be rolled back, and has committed"
+                    );
+                    report.aborted += 1;
+                }
+                "unknown" => {}
+                other => bail!("{transfer}: {other}"),
+            }
+        }
+        report.unanswered = begun - report.committed - report.aborted;
+        Ok(report)
+    }
+}
+
+/// Moves money for ever, and prints what becomes of each transfer.
+///
+/// # Errors
+/// If the databases cannot be set up.
+pub async fn tell(number: u64, servers: &str, postgres: &str, mariadb: &str) -> Result<()> {
+    use mysql_async::prelude::Queryable;
+    let bank = Postgres::new("bank", postgres)?;
+    let branch = MariaDb::new("branch", mariadb)?;
+    let client = Client::builder(servers).session_timeout(SESSION);
+    let setup = Coordinator::with(client).database(&bank).database(&branch);
+    let coordinator = setup.sweep_every(Some(Duration::from_secs(1))).start().await?;
+    let mut rng = Rng::new(number);
+    for count in 0.. {
+        let name = format!("{number}-{count}");
+        println!("{name} begins");
+        let (from, to) = (rng.below(ACCOUNTS as u64), rng.below(ACCOUNTS as u64));
+        let amount = rng.between(1, 20);
+        let work = async {
+            let mut transfer = coordinator.begin(Duration::from_secs(3)).await?;
+            let note = format!("INSERT INTO transfers VALUES ('{name}')");
+            let here = transfer.on(&bank).await?;
+            let take =
+                format!("UPDATE accounts SET balance = balance - {amount} WHERE id = {from}");
+            here.batch_execute(&format!("{take}; {note}")).await?;
+            let there = transfer.on(&branch).await?;
+            let give = format!("UPDATE accounts SET balance = balance + {amount} WHERE id = {to}");
+            there.query_drop(give).await?;
+            there.query_drop(note).await?;
+            Ok::<_, anyhow::Error>(transfer.commit().await)
+        };
+        // A database that stands still holds up its clients.
+        let outcome = match tokio::time::timeout(Duration::from_secs(20), work).await {
+            Ok(Ok(Ok(_))) => "committed",
+            Ok(Ok(Err(Error::Aborted(_)))) | Ok(Err(_)) => "aborted",
+            Ok(Ok(Err(_))) | Err(_) => "unknown",
+        };
+        println!("{name} {outcome}");
+        if outcome != "committed" {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    }
+    Ok(())
+}
+
+impl Drop for Bank {
+    fn drop(&mut self) {
+        for teller in &mut self.tellers {
+            let _ = teller.kill();
+            let _ = teller.wait();
+        }
+    }
+}
+
+impl fmt::Display for Report {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Report { committed, aborted, unanswered, faults, recovery } = self;
+        write!(
+            f,
+            "{committed} transfers, {aborted} rolled back, {unanswered} without an answer; "
+        )?;
+        write!(f, "{faults} faults; nothing in doubt {recovery:?} after the last one")
+    }
+}
+
+const ACCOUNTS: i64 = 20;
+const TELLERS: usize = 4;
+/// So that even a short run has each kind of fault of the servers.
+const FAULTS_MIN: usize = 6;
+/// Others finish the transfers of a lost teller after this time.
+const SESSION: Duration = Duration::from_secs(4);
+/// After a session has ended, nothing may stay in doubt for longer than a sweep takes.
+const RECOVERY_MAX: Duration = Duration::from_secs(60);

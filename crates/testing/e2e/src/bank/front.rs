@@ -1,0 +1,104 @@
+//! What stands between Python tellers and the databases: two servers of the API, PgBouncer, and a
+//! synchronous standby that is promoted from time to time.
+
+use crate::servers::{free_port, ours};
+use crate::signals::signal;
+use crate::tx_server::{TxServer, python};
+use anyhow::{Result, ensure};
+use base::Rng;
+use rustix::process::Signal;
+use std::process::Command;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+use test_env::databases::{Bouncer, Server};
+
+pub(super) struct Front {
+    servers: [TxServer; 2],
+    bouncer: Option<Bouncer>,
+    bouncer_port: u16,
+    standby: Server,
+}
+
+impl Front {
+    pub(super) fn start(ensemble: &str, postgres: &Server, mariadb: &Server) -> Result<Front> {
+        let (standby, bouncer_port) = (postgres.standby(free_port()?, &[])?, free_port()?);
+        postgres.run("ALTER SYSTEM SET synchronous_standby_names = '*'")?;
+        standby.run("ALTER SYSTEM SET synchronous_standby_names = '*'")?;
+        [postgres, &standby]
+            .iter()
+            .try_for_each(|one| one.run("SELECT pg_reload_conf()").map(drop))?;
+        let bouncer = Some(Bouncer::start(postgres, bouncer_port)?);
+        // One server goes through the pooler, and the other one has the standby first in its list.
+        let both = format!("127.0.0.1:{},127.0.0.1:{}", standby.port(), postgres.port());
+        let start = |hosts: &str| {
+            let branch = mariadb.parameters("bank");
+            let databases = format!("bank postgres://postgres@{hosts}/postgres\nbranch {branch}\n");
+            TxServer::start(ours("tx")?, ensemble, &databases, &[])
+        };
+        let servers = [start(&format!("127.0.0.1:{bouncer_port}"))?, start(&both)?];
+        Ok(Front { servers, bouncer, bouncer_port, standby })
+    }
+
+    pub(super) fn teller(&self, number: usize, mariadb: &Server) -> Result<Command> {
+        let mut teller = python("teller.py")?;
+        teller.arg(number.to_string());
+        teller.arg(format!(
+            "host=127.0.0.1 port={} user=postgres dbname=postgres",
+            self.bouncer_port
+        ));
+        teller.arg(mariadb.socket()).args([0, 1].map(|at| self.servers[(number + at) % 2].url()));
+        Ok(teller)
+    }
+
+    /// Kills a server, makes one lose its session, or fails over. The first three times it does each.
+    pub(super) fn strike(
+        &mut self,
+        count: usize,
+        postgres: &mut Server,
+        rng: &mut Rng,
+    ) -> Result<()> {
+        let server = &mut self.servers[rng.below(2) as usize];
+        match if count < 3 { count as u64 } else { rng.below(3) } {
+            0 => server.restart(),
+            1 => {
+                signal(&server.process, Signal::STOP)?;
+                sleep(Duration::from_millis(rng.between(5_000, 6_500)));
+                signal(&server.process, Signal::CONT)
+            }
+            _ => self.fail_over(postgres),
+        }
+    }
+
+    fn fail_over(&mut self, postgres: &mut Server) -> Result<()> {
+        // A standby that has not caught up with a restarted primary would lose commits.
+        let (end, began) = (postgres.run("SELECT pg_current_wal_flush_lsn()")?, Instant::now());
+        let in_sync =
+            format!("SELECT sync_state = 'sync' AND flush_lsn >= '{end}' FROM pg_stat_replication");
+        while postgres.run(&in_sync)? != "t" {
+            ensure!(began.elapsed() < Duration::from_secs(60), "the standby does not catch up");
+            sleep(Duration::from_millis(50));
+        }
+        postgres.kill()?;
+        // The servers meet the standby before it is promoted.
+        self.bouncer = None;
+        self.bouncer = Some(Bouncer::start(&self.standby, self.bouncer_port)?);
+        sleep(Duration::from_secs(1));
+        self.standby.promote()?;
+        std::mem::swap(postgres, &mut self.standby);
+        self.standby = postgres.standby(self.standby.port(), &[])?;
+        Ok(())
+    }
+
+    /// Waits until the servers have finished everything.
+    pub(super) fn recover(&self, time: Duration) -> Result<()> {
+        let began = Instant::now();
+        loop {
+            let (is_clean, text) = self.servers[1].tool(&["list"])?;
+            if is_clean {
+                return Ok(());
+            }
+            ensure!(began.elapsed() < time, "in doubt:\n{text}");
+            sleep(Duration::from_millis(300));
+        }
+    }
+}

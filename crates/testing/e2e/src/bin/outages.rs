@@ -1,0 +1,33 @@
+//! Measures how long writes stop when members of an ensemble reach each other only in part.
+
+use anyhow::Result;
+use clap::Parser;
+use e2e::outages::outage;
+use e2e::servers::{Config, Kind};
+use sim_kit::damage::Damage;
+
+/// Breaks some of the connections between real members, in network namespaces, and prints for how
+/// long nobody could write. Needs root.
+#[derive(Parser)]
+struct Arguments {
+    /// Servers to measure: quorate, raft, paxos or totem (Quorate over these), java38 or java39
+    /// (ZooKeeper).
+    #[arg(long, value_delimiter = ',', default_value = "quorate,raft,paxos")]
+    kinds: Vec<String>,
+}
+
+fn main() -> Result<()> {
+    let Arguments { kinds } = Arguments::parse();
+    println!("| damage | {} |\n|---{}|", kinds.join(" | "), "|---".repeat(kinds.len()));
+    for damage in Damage::ALL {
+        let mut cells = Vec::new();
+        for kind in &kinds {
+            let lines = ["tickTime=2000", "initLimit=10", "syncLimit=5", "maxClientCnxns=0"];
+            let lines = lines.map(str::to_owned).into();
+            let config = Config { lines, properties: Vec::new() };
+            cells.push(Damage::show(outage(&Kind::parse(kind)?, config, damage)?));
+        }
+        println!("| {} | {} |", damage.name(), cells.join(" | "));
+    }
+    Ok(())
+}

@@ -1,0 +1,85 @@
+//! A long run of an ensemble whose members are cut off from each other, killed and paused.
+
+use anyhow::Result;
+use checker::registers::Reads;
+use clap::Parser;
+use e2e::partitions::{Plan, run};
+use e2e::registers::Shape;
+use e2e::servers::Kind;
+use std::time::Duration;
+
+/// Cuts members off from each other, kills and pauses them, while clients log what they see. Then
+/// checks that writes are linearizable, that no session sees an older state than before, and that
+/// watch events come in time. Needs root.
+#[derive(Parser)]
+struct Arguments {
+    /// Minutes to run.
+    #[arg(long, default_value_t = 10)]
+    minutes: u64,
+    /// Least number of requests that must be answered in the whole run.
+    #[arg(long, default_value_t = 100_000)]
+    operations: usize,
+    /// Seconds until a history ends and is checked. Then the next one begins, with the next seed.
+    #[arg(long, default_value_t = 120)]
+    seconds: u64,
+    /// Server of each member, one for each: quorate, raft (Quorate over Raft), java38 or java39
+    /// (ZooKeeper).
+    #[arg(long, value_delimiter = ',', default_value = "quorate,quorate,quorate")]
+    kinds: Vec<String>,
+    /// More lines for `zoo.cfg`, for example `quorate.leaseDriftPercent=5`.
+    #[arg(long, value_delimiter = ',')]
+    lines: Vec<String>,
+    /// Number of clients in the network of each member.
+    #[arg(long, default_value_t = 4)]
+    clients: usize,
+    /// Number of groups of three registers. A multi writes to registers of one group.
+    #[arg(long, default_value_t = 8)]
+    groups: usize,
+    /// Percentage of the packets between members that are lost all the time. Needs nftables.
+    #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u8).range(..100))]
+    loss: u8,
+    /// Seed of the first history.
+    #[arg(long, default_value_t = 1)]
+    seed: u64,
+    /// Ask servers for linearizable reads, and check that all reads are linearizable.
+    #[arg(long)]
+    linearizable_reads: bool,
+    /// Check that all reads are linearizable without asking servers for that. The run must fail.
+    #[arg(long)]
+    strict: bool,
+}
+
+fn main() -> Result<()> {
+    let arguments = Arguments::parse();
+    let kinds = arguments.kinds.iter().map(|k| Kind::parse(k)).collect::<Result<Vec<_>>>()?;
+    let linearizable_reads = arguments.linearizable_reads;
+    let histories = (60 * arguments.minutes).div_ceil(arguments.seconds).max(1);
+    let (mut operations, mut faults) = (0, 0);
+    for history in 0..histories {
+        let plan = Plan {
+            kinds: kinds.clone(),
+            lines: arguments.lines.clone(),
+            shape: Shape {
+                clients: arguments.clients,
+                groups: arguments.groups,
+                size: 3,
+                linearizable_reads,
+            },
+            seed: arguments.seed + history,
+            loss_percent: arguments.loss,
+            time: Duration::from_secs(arguments.seconds),
+            operations: arguments.operations.div_ceil(usize::try_from(histories)?),
+            reads: if linearizable_reads || arguments.strict { Reads::All } else { Reads::Marked },
+        };
+        let report = run(&plan)?;
+        operations += report.held.operations;
+        faults += report.faults.len();
+        let seed = plan.seed;
+        println!("seed {seed}: {} faults, {:?}", report.faults.len(), report.held);
+        println!("seed {seed}: judged in {:?}", report.judged_in);
+        let faults: Vec<String> = report.faults.iter().map(ToString::to_string).collect();
+        println!("seed {seed}: {}", faults.join(", "));
+    }
+    println!("{histories} histories, {operations} operations, {faults} faults: no violation");
+    Ok(())
+}

@@ -1,0 +1,83 @@
+//! Measures how long writes stop when members reach each other only in part. The simulator does the
+//! same with the engines alone (`sim outages`).
+
+use crate::ensemble::Ensemble;
+use crate::load::create;
+use crate::network::Network;
+use crate::play::Client;
+use crate::program::Hello;
+use crate::servers::{Config, Kind};
+use crate::writers::{Pace, Writer};
+use anyhow::Result;
+use sim_kit::damage::Damage;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread;
+use std::time::{Duration, Instant};
+
+/// Lets this happen to an ensemble in network namespaces, with a client at each member. Returns the
+/// time in which no client could write.
+///
+/// # Errors
+/// If the members do not serve before, or the namespaces cannot be made.
+pub fn outage(kind: &Kind, config: Config, damage: Damage) -> Result<Duration> {
+    let kinds = vec![kind.clone(); damage.members()];
+    let mut network = Network::new(kinds.len())?;
+    let mut ensemble = Ensemble::in_spaces(&kinds, config, &network.spaces)?;
+    ensemble.start_all()?;
+    let leader = ensemble.wait_for_leader()?;
+    let hub = (leader + 1) % kinds.len();
+    let address = ensemble.address(hub);
+    ensemble.inside(hub, || {
+        let mut setup = Client::default();
+        setup.connect(address, &Hello::new_session(), &[])?;
+        create(&mut setup, PATH, "")
+    })?;
+    let stop = Arc::new(AtomicBool::new(false));
+    let start = |n| Writer::start(&ensemble, n, PATH, Pace::Every(INTERVAL), Arc::clone(&stop));
+    let writers: Vec<Writer> = (0..kinds.len()).map(start).collect();
+    thread::sleep(LOAD_TIME);
+    let began = suffer(&mut network, damage, (leader, hub));
+    stop.store(true, Ordering::SeqCst);
+    let (began, ended) = (began?, Instant::now());
+    network.heal()?;
+    writers.iter().for_each(Writer::end);
+    let mut written: Vec<Instant> = Vec::new();
+    for writer in &writers {
+        let times = writer.written().iter().map(|(_, at)| *at).collect::<Vec<_>>();
+        written.extend(times.into_iter().filter(|at| *at > began && *at < ended));
+    }
+    written.extend([began, ended]);
+    written.sort();
+    let waits = written.windows(2).map(|pair| pair[1].duration_since(pair[0]));
+    Ok(waits.filter(|wait| *wait >= Damage::STOP_MIN).sum())
+}
+
+/// Breaks connections for as long as the damage lasts. Returns when it began.
+fn suffer(network: &mut Network, damage: Damage, (leader, hub): (usize, usize)) -> Result<Instant> {
+    if damage == Damage::Constrained {
+        network.cut(&BTreeSet::from([(leader, hub), (hub, leader)]))?;
+        thread::sleep(Damage::LAG);
+    }
+    let blocked: BTreeSet<_> = damage.blocked(leader, hub).into_iter().collect();
+    network.cut(&blocked)?;
+    let (began, mut is_cut) = (Instant::now(), true);
+    while began.elapsed() < Damage::LASTS {
+        thread::sleep(STEP);
+        let is_due = damage.is_on(began.elapsed());
+        if is_due != is_cut {
+            network.cut(if is_due { &blocked } else { const { &BTreeSet::new() } })?;
+            is_cut = is_due;
+        }
+    }
+    Ok(began)
+}
+
+/// The node that the clients write.
+const PATH: &str = "/outages";
+/// The time between two writes of a client.
+const INTERVAL: Duration = Duration::from_millis(20);
+/// How long the clients write before.
+const LOAD_TIME: Duration = Duration::from_secs(1);
+const STEP: Duration = Duration::from_millis(10);

@@ -1,0 +1,111 @@
+//! A process of `quorate tx serve`, and the commands that go with it.
+
+use crate::servers::{cache, free_port, ours, repository};
+use anyhow::{Context, Result, ensure};
+use std::net::TcpStream;
+use std::process::{Child, Command, Stdio};
+use std::time::{Duration, Instant};
+use tempfile::NamedTempFile;
+
+/// A server that ends when it is dropped.
+#[derive(Debug)]
+pub struct TxServer {
+    /// Its process.
+    pub process: Child,
+    /// Where its API is: `127.0.0.1:PORT`.
+    pub address: String,
+    command: Command,
+    servers: String,
+    databases: NamedTempFile,
+}
+
+impl TxServer {
+    /// Starts `tx`, which is `quorate tx` of some release, with the text of a file of databases. Its
+    /// session ends 4 s after it does.
+    ///
+    /// # Errors
+    /// If it does not listen in time.
+    pub fn start(
+        mut tx: Command,
+        servers: &str,
+        databases: &str,
+        flags: &[&str],
+    ) -> Result<TxServer> {
+        let (file, address) = (NamedTempFile::new()?, format!("127.0.0.1:{}", free_port()?));
+        std::fs::write(&file, databases)?;
+        tx.args([
+            "serve",
+            "--timeout",
+            "4",
+            "--server",
+            servers,
+            "--http",
+            &address,
+            "--databases",
+        ]);
+        tx.arg(file.path()).args(flags).stdout(Stdio::null()).stderr(Stdio::null());
+        let (process, servers) = (tx.spawn()?, servers.to_owned());
+        let mut server = TxServer { process, address, command: tx, servers, databases: file };
+        server.wait()?;
+        Ok(server)
+    }
+
+    /// The URL of its API.
+    #[must_use]
+    pub fn url(&self) -> String {
+        format!("http://{}", self.address)
+    }
+
+    /// Kills it, and starts it again at the same address.
+    ///
+    /// # Errors
+    /// If it does not listen in time.
+    pub fn restart(&mut self) -> Result<()> {
+        self.process.kill()?;
+        self.process.wait()?;
+        self.process = self.command.spawn()?;
+        self.wait()
+    }
+
+    fn wait(&mut self) -> Result<()> {
+        let began = Instant::now();
+        while TcpStream::connect(&self.address).is_err() {
+            ensure!(self.process.try_wait()?.is_none(), "it has ended: {:?}", self.command);
+            ensure!(began.elapsed() < Duration::from_secs(60), "it does not listen");
+            std::thread::sleep(Duration::from_millis(20));
+        }
+        Ok(())
+    }
+
+    /// Runs `quorate tx` with its ensemble and databases. Returns whether it succeeded, and its output.
+    ///
+    /// # Errors
+    /// If it cannot be started.
+    pub fn tool(&self, words: &[&str]) -> Result<(bool, String)> {
+        let mut command = ours("tx")?;
+        command.args(words).args(["--server", &self.servers, "--databases"]);
+        let output = command.arg(self.databases.path()).output()?;
+        Ok((output.status.success(), String::from_utf8([output.stdout, output.stderr].concat())?))
+    }
+}
+
+impl Drop for TxServer {
+    fn drop(&mut self) {
+        let _ = self.process.kill();
+        let _ = self.process.wait();
+    }
+}
+
+/// A program of `interop/transactions`, with the database drivers and the package `quorate`.
+///
+/// # Errors
+/// If the drivers are not installed.
+pub fn python(program: &str) -> Result<Command> {
+    let python = cache()?.join("drivers/bin/python");
+    python.metadata().with_context(|| format!("{}: run .ci/install", python.display()))?;
+    let mut command = Command::new(python);
+    let paths = ["python", "interop", "interop/support"].map(|path| repository().join(path));
+    command.env("PYTHONPATH", std::env::join_paths(paths)?).env("PYTHONDONTWRITEBYTECODE", "1");
+    command.arg(repository().join("interop/transactions").join(program));
+    Ok(command)
+}

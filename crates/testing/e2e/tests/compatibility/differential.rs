@@ -1,0 +1,72 @@
+//! Compares our server with ZooKeeper on a fixed set of random programs, and on every program that
+//! was kept as a regression test.
+
+use e2e::campaign::{Campaign, PROFILES, Profile};
+use e2e::compare::Pair;
+use e2e::generate::{self, Dialect};
+use e2e::program::Program;
+use e2e::servers::{Kind, Server, reference, repository};
+use std::{env, fs};
+
+/// The seed of the first program.
+const SEED: u64 = 1;
+/// The number of requests, which take about a minute.
+const REQUESTS: usize = 20_000;
+
+fn campaign() -> Campaign {
+    let subject = match env::var("DIFFERENTIAL_SUBJECT") {
+        Ok(name) => Kind::parse(&name).expect("DIFFERENTIAL_SUBJECT"),
+        Err(_) => Kind::QUORATE,
+    };
+    Campaign { kinds: (reference(), subject), seed: SEED, requests: REQUESTS, shrink: true }
+}
+
+#[test]
+#[ignore = "needs ZooKeeper"]
+fn clients_cannot_tell_us_from_the_reference() {
+    let campaign = campaign();
+    let report = campaign.run(|_| ()).expect("both servers start");
+    if let Some(failure) = &report.failure {
+        panic!("{failure}");
+    }
+    let missing = report.coverage.missing(campaign.dialect());
+    assert!(missing.is_empty(), "the programs did not reach {missing:?}");
+}
+
+/// Programs whose first line is `# since 3.9` run only with `E2E_REFERENCE=3.9`, as in the full tier.
+#[test]
+#[ignore = "needs ZooKeeper"]
+fn kept_programs_agree() {
+    let campaign = campaign();
+    let directory = repository().join("crates/testing/e2e/programs");
+    let mut paths: Vec<_> =
+        fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path()).collect();
+    paths.sort();
+    assert!(!paths.is_empty());
+    paths.retain(|path| path.extension().is_some_and(|extension| extension == "txt"));
+    for profile in PROFILES {
+        let mut pair = Pair::start(&campaign.kinds, &profile.config()).unwrap();
+        for path in &paths {
+            let text = fs::read_to_string(path).unwrap();
+            if text.starts_with("# since 3.9") && campaign.kinds.0 == Kind::Reference38 {
+                continue;
+            }
+            let divergence = pair.run(&Program::parse(&text).unwrap()).0;
+            let Some(divergence) = divergence else { continue };
+            panic!("{} under {}: {divergence}", path.display(), profile.name);
+        }
+    }
+}
+
+/// The comparison must fail for two servers of one kind if one of them does not enforce quotas and
+/// has no nodes with a time to live.
+#[test]
+#[ignore = "needs ZooKeeper"]
+fn a_server_that_behaves_otherwise_is_found_out() {
+    let kind = reference();
+    let start = |profile: &Profile| Server::start(kind.clone(), profile.config()).unwrap();
+    let mut pair = Pair { reference: start(&PROFILES[0]), subject: start(&PROFILES[1]) };
+    let found = (0..5).find_map(|seed| pair.run(&generate::program(seed, Dialect::Since38)).0);
+    let found = found.expect("creates with a time to live fail on one server alone").to_string();
+    assert!(found.contains("err=-6"), "{found}");
+}

@@ -1,0 +1,10 @@
+//! Replication between members, ours and ZooKeeper's, with and without faults.
+
+mod crash;
+mod divergence;
+mod load;
+mod observer_masters;
+mod oracle;
+mod partitions;
+mod priorities;
+mod synchronization;

@@ -1,0 +1,13 @@
+//! What operators do: administration, backups, reconfiguration and upgrades.
+
+pub(crate) mod admin;
+mod audit;
+mod backups;
+mod migrations;
+mod replacements;
+mod restores;
+mod runbook;
+mod totem;
+mod validation;
+mod volumes;
+mod zab;

@@ -1,0 +1,213 @@
+//! Snapshots that an operator posts to one member of an ensemble, and all members have then: over
+//! ZAB, over Raft, and beside ZooKeeper, also when members are killed meanwhile.
+
+use crate::operating::admin::{ask, create};
+use anyhow::{Context, Result, anyhow, ensure};
+use base::Zxid;
+use e2e::ensemble::Ensemble;
+use e2e::play::Client;
+use e2e::program::{Hello, Request, Value};
+use e2e::raw;
+use e2e::servers::{Config, Kind, reference};
+use e2e::tree::{self, Tree};
+use std::net::SocketAddr;
+use std::thread;
+use std::time::{Duration, Instant};
+use storage::{Compression, SnapshotWriter, StdDisk};
+use wire::{Acl, CONTAINER_OWNER, Id, NodeRecord, OPEN_ACL_ID, OpCode, StatPersisted};
+
+const AUTHORIZATION: &str = "Authorization: digest any:body\r\n";
+/// The counter that the queue of the snapshot has reached.
+const COUNTER: i32 = 1000;
+
+fn ensemble(kinds: &[Kind]) -> Result<(Ensemble, Vec<SocketAddr>)> {
+    let lines = [
+        "tickTime=500",
+        "initLimit=20",
+        "syncLimit=10",
+        "admin.rateLimiterIntervalInMS=0",
+        "4lw.commands.whitelist=*",
+        "audit.enable=true",
+    ];
+    let config = Config { lines: lines.map(str::to_owned).into(), properties: Vec::new() };
+    Ensemble::new(kinds, config)?.with_admin_servers()
+}
+
+/// A snapshot of a queue, and of `count` nodes below `/many`.
+fn snapshot(count: usize, lists: &[(i64, Vec<Acl>)]) -> Result<Vec<u8>> {
+    let dir = tempfile::tempdir()?;
+    let mut writer = SnapshotWriter::create(StdDisk, dir.path(), Zxid(9), Compression::None)?;
+    writer.sessions([].into_iter())?;
+    writer.acls(lists.iter().map(|(id, list)| (*id, &list[..])))?;
+    let mut node = |path: &str, data: Option<&[u8]>, acl_id, owner, cversion| {
+        let stat = StatPersisted { ephemeral_owner: owner, cversion, ..StatPersisted::default() };
+        writer.node(&NodeRecord { path: path.into(), data, acl_id, stat })
+    };
+    for path in ["", "/zookeeper", "/zookeeper/config", "/zookeeper/quota", "/many"] {
+        node(path, Some(b""), OPEN_ACL_ID, 0, 1)?;
+    }
+    for n in 0..count {
+        node(&format!("/many/{n}"), Some(&[b'x'; 100]), OPEN_ACL_ID, 0, 0)?;
+    }
+    node("/container", None, OPEN_ACL_ID, CONTAINER_OWNER, 0)?;
+    node("/queue", None, OPEN_ACL_ID, 0, COUNTER)?;
+    node("/queue/n-0000000999", Some(b"last"), OPEN_ACL_ID, 0, 0)?;
+    for (id, _) in lists {
+        // Only the super user may make a node below one that all others may only read.
+        node(&format!("/list-{id}"), Some(b"closed"), *id, 0, 0)?;
+        node(&format!("/list-{id}/below"), None, OPEN_ACL_ID, 0, 0)?;
+    }
+    Ok(std::fs::read(writer.finish(None, Some(Zxid(9)))?.path)?)
+}
+
+/// A list with somebody whom nobody can be here.
+fn foreign_list() -> Vec<Acl> {
+    let mut list = Acl::read_only();
+    list.push(Acl { perms: 31, id: Id::new("sasl", "somebody@ELSEWHERE") });
+    list
+}
+
+fn client(address: SocketAddr) -> Result<Client> {
+    let mut client = Client::default();
+    client.connect(address, &Hello::new_session(), &[])?;
+    Ok(client)
+}
+
+/// All that a client can see on a member that has applied everything.
+fn see(ensemble: &Ensemble, n: usize) -> Result<Tree> {
+    let mut tree = tree::read(&mut synced(ensemble, n)?)?;
+    tree.retain(|path, _| !path.starts_with("/zookeeper"));
+    Ok(tree)
+}
+
+fn synced(ensemble: &Ensemble, n: usize) -> Result<Client> {
+    let mut client = client(ensemble.address(n))?;
+    tree::answers(&mut client, &[Request::new(OpCode::Sync, vec![Value::Text("/".to_owned())])])?;
+    Ok(client)
+}
+
+fn restore(admin: SocketAddr, snapshot: &[u8]) -> Result<()> {
+    let answer = ask(admin, "POST", "/commands/restore", AUTHORIZATION, snapshot)?;
+    let json = answer.json()?;
+    ensure!(answer.status == 200 && json["error"].is_null(), "{} {json:?}", answer.status);
+    ensure!(json["last_zxid"].is_number() && json["command"] == "restore", "{json:?}");
+    Ok(())
+}
+
+fn make(client: &mut Client, path: &str, flags: i32) -> Result<Vec<u8>> {
+    let (header, body) = tree::answers(client, &[create(path, flags)])?.remove(0);
+    ensure!(header.err == 0, "{path}: {}", header.err);
+    Ok(body)
+}
+
+/// One post brings the snapshot to all members. Those to the others, at the same time, change
+/// nothing.
+fn restores(kind: Kind) -> Result<()> {
+    let (mut ensemble, admin) = ensemble(&[kind.clone(), kind.clone(), kind])?;
+    ensemble.start_all()?;
+    let mut other = client(ensemble.address(2))?;
+    for (path, flags) in [("/old", 0), ("/old/below", 0), ("/live", 0), ("/live/lock", 1)] {
+        make(&mut other, path, flags)?;
+    }
+    let before = see(&ensemble, 0)?;
+    let taken = snapshot(1000, &[(1, foreign_list()), (2, Acl::read_only())])?;
+    let bad = ask(admin[1], "POST", "/commands/restore", AUTHORIZATION, &taken[..taken.len() - 9])?;
+    ensure!(bad.status == 500 && bad.json()?["error"].to_string().contains("refused"));
+    ensure!(see(&ensemble, 0)? == before, "a bad snapshot has changed something");
+    restore(admin[0], &taken)?;
+    let after = see(&ensemble, 0)?;
+    ensure!(after.keys().filter(|path| path.starts_with("/many/")).count() == 1000);
+    let text = |path: &str| after.get(path).map(|node| String::from_utf8_lossy(&node.acl));
+    ensure!(text("/list-1").context("a node")?.contains("somebody@ELSEWHERE"));
+    ensure!(!after.contains_key("/old") && after.contains_key("/live/lock"), "{:?}", after.keys());
+    thread::scope(|scope| {
+        let posts = admin[1..].iter().map(|admin| scope.spawn(|| restore(*admin, &taken)));
+        let posts: Vec<_> = posts.collect();
+        posts.into_iter().try_for_each(|post| post.join().expect("it does not panic"))
+    })?;
+    for n in 0..3 {
+        let difference = tree::difference(&after, &see(&ensemble, n)?);
+        ensure!(difference.is_none(), "member {}: {difference:?}", n + 1);
+    }
+    let log = ensemble.log_text(0)?;
+    let record = log.lines().find(|line| line.contains("znode=/many/7\t"));
+    let record = record.context("no audit record")?;
+    ensure!(record.contains("user=127.0.0.1,any\t") && record.contains("=create\t"), "{record}");
+    // The client has kept its session, and queues their order.
+    let name = make(&mut other, "/queue/n-", 2)?;
+    ensure!(name.ends_with(b"/queue/n-0000001000"), "{:?}", String::from_utf8_lossy(&name));
+    Ok(())
+}
+
+#[test]
+fn one_post_restores_an_ensemble_over_zab() -> Result<()> {
+    restores(Kind::QUORATE)
+}
+
+#[test]
+fn one_post_restores_an_ensemble_over_raft() -> Result<()> {
+    restores(Kind::RAFT)
+}
+
+/// Enough that a restore takes a moment.
+const MANY: usize = 20_000;
+
+/// Posts the snapshot, and does something as soon as another member has a part of it.
+fn interrupted<T>(
+    ensemble: &mut Ensemble,
+    (admin, witness): (SocketAddr, usize),
+    snapshot: &[u8],
+    interrupt: impl FnOnce(&mut Ensemble) -> Result<T>,
+) -> Result<Result<()>> {
+    let (had, address) = (nodes(ensemble.address(witness))?, ensemble.address(witness));
+    thread::scope(|scope| {
+        let post = scope.spawn(|| restore(admin, snapshot));
+        let until = Instant::now() + Duration::from_secs(60);
+        while nodes(address)? < had + 1000 {
+            ensure!(!post.is_finished() && Instant::now() < until, "there is no restore");
+            thread::sleep(Duration::from_millis(2));
+        }
+        interrupt(ensemble)?;
+        let has = nodes(address).unwrap_or_default();
+        ensure!(has < MANY, "the restore was over before");
+        post.join().map_err(|_| anyhow!("a panic"))
+    })
+}
+
+fn nodes(address: SocketAddr) -> Result<usize> {
+    let text = raw::word(address, "srvr")?;
+    let count = text.lines().find_map(|line| line.strip_prefix("Node count: "));
+    Ok(count.context("no count")?.trim().parse()?)
+}
+
+#[test]
+#[ignore = "needs ZooKeeper"]
+fn a_restore_beside_zookeeper_survives_the_loss_of_members() -> Result<()> {
+    let (mut ensemble, admin) = ensemble(&[Kind::QUORATE, Kind::QUORATE, reference()])?;
+    ensemble.start_led_by_last_voter()?;
+    make(&mut client(ensemble.address(1))?, "/old", 0)?;
+    // ZooKeeper leads, and takes no list of a scheme that it does not know.
+    let refused = restore(admin[0], &snapshot(1, &[(1, foreign_list())])?);
+    ensure!(refused.is_err_and(|error| error.to_string().contains("/list-1: the leader does not")));
+    let taken = snapshot(MANY, &[(1, Acl::read_only())])?;
+    // The member that restores dies. The same post to another one goes on.
+    let first = interrupted(&mut ensemble, (admin[0], 1), &taken, |ensemble| ensemble.kill(0))?;
+    ensure!(first.is_err(), "an answer of a dead member");
+    ensemble.start(0)?;
+    ensemble.wait_for_all()?;
+    // Then the leader dies, which is ZooKeeper. The restore goes on with the next.
+    let second = interrupted(&mut ensemble, (admin[1], 0), &taken, |ensemble| {
+        ensure!(ensemble.leader() == Some(2), "ZooKeeper does not lead");
+        ensemble.kill(2)
+    })?;
+    second.context("with another leader")?;
+    ensemble.start(2)?;
+    ensemble.wait_for_all()?;
+    let all = see(&ensemble, 0)?;
+    ensure!(all.len() == MANY + 7, "{} nodes", all.len());
+    for n in 1..3 {
+        let difference = tree::difference(&all, &see(&ensemble, n)?);
+        ensure!(difference.is_none(), "member {}: {difference:?}", n + 1);
+    }
+    Ok(())
+}

@@ -1,0 +1,59 @@
+//! The runbook of `docs/operating/ensembles.md`, and the usual mistakes in following it. Where ZAB has
+//! procedures of its own, `zab_operations` tests them.
+
+mod disks;
+mod scaling;
+mod settings;
+mod upgrade;
+
+use anyhow::Result;
+use e2e::ensemble::Ensemble;
+use e2e::faults;
+use e2e::servers::Kind;
+
+/// Declares a test for each engine with a journal, in a module named after the function.
+macro_rules! on_each_engine {
+    ($($test:ident),* $(,)?) => {$(
+        mod $test {
+            use e2e::servers::Kind;
+
+            #[test]
+            fn over_raft() -> anyhow::Result<()> {
+                super::$test(&Kind::RAFT)
+            }
+
+            #[test]
+            fn over_paxos() -> anyhow::Result<()> {
+                super::$test(&Kind::PAXOS)
+            }
+
+            #[test]
+            fn over_totem() -> anyhow::Result<()> {
+                super::$test(&Kind::TOTEM)
+            }
+        }
+    )*};
+}
+use on_each_engine;
+
+/// Members that are not started yet.
+fn prepared(kind: &Kind, size: usize) -> Result<Ensemble> {
+    let mut config = faults::config();
+    config.lines.push("standaloneEnabled=false".to_owned());
+    Ensemble::new(&vec![kind.clone(); size], config)
+}
+
+/// Three running members with the node `/a`.
+fn three(kind: &Kind) -> Result<Ensemble> {
+    let mut ensemble = prepared(kind, 3)?;
+    ensemble.start_all()?;
+    write(&ensemble, 0, "/a")?;
+    Ok(ensemble)
+}
+
+/// Creates a node, and tries again if an election gets in the way.
+fn write(ensemble: &Ensemble, n: usize, path: &str) -> Result<()> {
+    e2e::operator::wait_until("a write is acknowledged", || {
+        Ok(ensemble.create(n, path).is_ok() || ensemble.paths(n)?.iter().any(|it| it == path))
+    })
+}

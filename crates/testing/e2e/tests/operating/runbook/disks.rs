@@ -1,0 +1,184 @@
+//! Emptied, restored and foreign data directories, and a quorum that is lost.
+
+use super::{on_each_engine, prepared, three, write};
+use anyhow::{Result, ensure};
+use e2e::ensemble::Ensemble;
+use e2e::operator::{copy_directory, wait_until};
+use e2e::servers::{Kind, ours};
+use std::fs;
+use std::process::{Output, Stdio};
+
+on_each_engine!(
+    emptied_members_get_their_votes_back,
+    an_emptied_member_and_a_lagging_one_wait_for_the_third,
+    a_restored_member_and_a_lagging_one_wait_for_the_third,
+    a_member_with_another_history_stops_and_keeps_its_files,
+    a_member_of_another_ensemble_is_refused,
+    a_survivor_starts_a_new_ensemble,
+);
+
+const NO_QUORUM: &str = "see \"Recover from a lost quorum\" in docs/operating/ensembles.md";
+
+fn emptied_members_get_their_votes_back(kind: &Kind) -> Result<()> {
+    let mut ensemble = three(kind)?;
+    for n in 0..3 {
+        ensemble.restart(n)?; // which takes a snapshot
+        ensemble.wait_for_log(n, "Snapshot taken")?;
+        ensemble.kill(n)?;
+        let files = ensemble.data_directory(n).join(kind.to_string()).join("version-2");
+        match n {
+            0 => fs::remove_dir_all(files)?,
+            1 => ensemble.replace_disk(n)?,
+            _ => remove_journal(&files)?,
+        }
+        ensemble.start_all()?;
+    }
+    (0..3).try_for_each(|n| ensemble.stop(n))?;
+    [0, 1].into_iter().try_for_each(|n| ensemble.start(n))?;
+    write(&ensemble, 0, "/b")?;
+    ensemble.start_all()?;
+    ensemble.all_have(&["/a", "/b"])
+}
+
+fn remove_journal(directory: &std::path::Path) -> Result<()> {
+    for entry in fs::read_dir(directory)? {
+        let entry = entry?;
+        if entry.file_name().to_string_lossy().starts_with("journal.") {
+            fs::remove_file(entry.path())?;
+        }
+    }
+    Ok(())
+}
+
+/// Only members 1 and 3 have `/b` when `forget` changes the files of member 3.
+fn they_wait_for_the_third(
+    mut ensemble: Ensemble,
+    forget: impl FnOnce(&Ensemble) -> Result<()>,
+) -> Result<()> {
+    ensemble.stop(1)?;
+    write(&ensemble, 0, "/b")?;
+    [0, 2].into_iter().try_for_each(|n| ensemble.kill(n))?;
+    forget(&ensemble)?;
+    let logged = ensemble.log_text(1)?.len();
+    [1, 2].into_iter().try_for_each(|n| ensemble.start(n))?;
+    ensemble.wait_for_log(2, "this member does not vote until")?;
+    wait_until("it has no quorum", || Ok(ensemble.log_text(1)?[logged..].contains(NO_QUORUM)))?;
+    ensure!(ensemble.leaders().is_empty(), "they are a quorum");
+    ensemble.start_all()?;
+    ensemble.all_have(&["/a", "/b"])
+}
+
+fn an_emptied_member_and_a_lagging_one_wait_for_the_third(kind: &Kind) -> Result<()> {
+    they_wait_for_the_third(three(kind)?, |ensemble| ensemble.replace_disk(2))
+}
+
+fn a_restored_member_and_a_lagging_one_wait_for_the_third(kind: &Kind) -> Result<()> {
+    let (mut ensemble, copy) = (three(kind)?, tempfile::tempdir()?);
+    ensemble.stop(2)?;
+    copy_directory(&ensemble.data_directory(2), copy.path())?;
+    ensemble.start_all()?;
+    ensemble.all_have(&["/a"])?; // member 2 syncs what it has seen of that start
+    they_wait_for_the_third(ensemble, |ensemble| {
+        ensemble.replace_disk(2)?;
+        copy_directory(copy.path(), &ensemble.data_directory(2))
+    })
+}
+
+/// Members 2 and 3 are restored from copies of their latest starts, which no peer detects. Member 1 keeps
+/// running with a write that they have forgotten.
+fn a_member_with_another_history_stops_and_keeps_its_files(kind: &Kind) -> Result<()> {
+    let (mut ensemble, copies) = (three(kind)?, tempfile::tempdir()?);
+    let copy = |n: usize| copies.path().join(n.to_string());
+    for n in [1, 2] {
+        ensemble.pause(n)?;
+        copy_directory(&ensemble.data_directory(n), &copy(n))?;
+        ensemble.resume(n)?;
+    }
+    write(&ensemble, 0, "/forgotten")?;
+    ensemble.pause(0)?;
+    for n in [1, 2] {
+        ensemble.kill(n)?;
+        ensemble.replace_disk(n)?;
+        copy_directory(&copy(n), &ensemble.data_directory(n))?;
+    }
+    [1, 2].into_iter().try_for_each(|n| ensemble.start(n))?;
+    write(&ensemble, 1, "/b")?;
+    ensemble.resume(0)?;
+    ensemble.wait_for_log(0, "A member has diverged")?;
+    ensure!(ensemble.paths(0).is_err(), "it still serves");
+    ensemble.kill(0)?;
+    ensemble.start_all()?;
+    ensure!(ensemble.data_directory(0).join(format!("{kind}/version-2.diverged.1")).exists());
+    ensemble.all_have(&["/a", "/b"])
+}
+
+fn a_member_of_another_ensemble_is_refused(kind: &Kind) -> Result<()> {
+    let (mut ensemble, mut other) = (three(kind)?, three(kind)?);
+    write(&other, 0, "/other")?;
+    let identity = ensemble.metric(0, "ensemble_identity")?;
+    ensure!(identity != other.metric(0, "ensemble_identity")?, "both are {identity}");
+    ensemble.kill(2)?;
+    let line = ensemble.server_line(2);
+    for n in 0..3 {
+        other.stop(n)?;
+        other.configure(n, &line);
+    }
+    other.start_all()?;
+    other.wait_for_log(2, &identity)?;
+    ensemble.wait_for_log(0, &identity)?;
+    ensemble.wait_for_log(0, "to another one, ensemble")?;
+    write(&ensemble, 0, "/b")?;
+    ensemble.all_have(&["/a", "/b"])?;
+    other.all_have(&["/a", "/other"])
+}
+
+fn recover(ensemble: &Ensemble, n: usize, flags: &[&str]) -> Result<Output> {
+    let mut command = ours("recover")?;
+    Ok(command.arg(ensemble.write_file(n)?).args(flags).stdin(Stdio::null()).output()?)
+}
+
+fn a_survivor_starts_a_new_ensemble(kind: &Kind) -> Result<()> {
+    let mut ensemble = three(kind)?;
+    ensemble.all_have(&["/a"])?;
+    ensemble.configure(0, &format!("engine={kind}"));
+    ensure!(recover(&ensemble, 0, &["--yes"])?.status.code() == Some(3), "the server runs");
+    ensemble.stop(0)?;
+    write(&ensemble, 1, "/lost")?;
+    [1, 2].into_iter().try_for_each(|n| ensemble.kill(n))?;
+    let asked = recover(&ensemble, 0, &[])?;
+    let shown = String::from_utf8(asked.stdout)?;
+    ensure!(asked.status.code() == Some(1) && shown.contains("will be lost"), "{shown}");
+    let done = recover(&ensemble, 0, &["--yes"])?;
+    ensure!(done.status.success(), "{done:?}");
+    ensemble.start(0)?;
+    write(&ensemble, 0, "/b")?;
+    ensemble.start(1)?;
+    ensemble.wait_for_log(1, "to another one, ensemble")?;
+    ensemble.kill(1)?;
+    [1, 2].into_iter().try_for_each(|n| ensemble.replace_disk(n))?;
+    ensemble.start_all()?;
+    wait_until("all three vote", || Ok(ensemble.voters(1)? == [1, 2, 3]))?;
+    ensemble.stop(0)?;
+    ensemble.all_have(&["/a", "/b"])
+}
+
+#[test]
+fn a_survivor_starts_a_new_ensemble_over_zab() -> Result<()> {
+    let mut ensemble = prepared(&Kind::QUORATE, 3)?;
+    ensemble.start_all()?;
+    write(&ensemble, 0, "/a")?;
+    ensemble.stop(0)?;
+    write(&ensemble, 1, "/lost")?;
+    [1, 2].into_iter().try_for_each(|n| ensemble.kill(n))?;
+    ensure!(recover(&ensemble, 0, &["--yes"])?.status.code() == Some(2), "its file lists three");
+    ensemble.list(0, &[0]);
+    let done = recover(&ensemble, 0, &["--yes"])?;
+    ensure!(done.status.success(), "{done:?}");
+    ensemble.start(0)?;
+    write(&ensemble, 0, "/b")?;
+    ensemble.stop(0)?;
+    ensemble.list(0, &[0, 1, 2]);
+    [1, 2].into_iter().try_for_each(|n| ensemble.replace_disk(n))?;
+    ensemble.start_all()?;
+    ensemble.all_have(&["/a", "/b"])
+}

@@ -1,0 +1,95 @@
+//! Groups and services together with programs of Curator and kazoo, on our server and on the reference.
+
+use anyhow::{Result, ensure};
+use e2e::partner::Partner;
+use e2e::servers::{Config, Kind, Server, reference};
+use quorate_client::{Client, GroupLayout, Instance, Json, Members, Move};
+
+const KAZOO: &str = include_str!("groups/members.py");
+const CURATOR: &str = include_str!("groups/Members.java");
+
+fn names(members: &Members) -> Vec<String> {
+    let mut names: Vec<_> = members.now().into_iter().map(|member| member.name).collect();
+    names.sort_unstable();
+    names
+}
+
+async fn members_of_curator(client: &Client, partner: &mut Partner) -> Result<()> {
+    let group = client.group("/group");
+    let members = group.members().await?;
+    let mut moves = members.moves();
+    partner.ask("join")?;
+    let joined = moves.next().await;
+    ensure!(
+        matches!(&joined, Some(Move::Joined(member)) if member.name == "theirs" && member.data == "data"),
+        "{joined:?}"
+    );
+    let member = group.join("ours", "").await?;
+    while partner.ask("members")? != "[ours, theirs]" {}
+    ensure!(names(&members) == ["ours", "theirs"]);
+    partner.ask("leave")?;
+    while names(&members) != ["ours"] {}
+    Ok(member.release().await?)
+}
+
+async fn services_of_curator(client: &Client, partner: &mut Partner) -> Result<()> {
+    let services = client.services("/services");
+    let shop = services.follow("shop").await?;
+    partner.ask("register")?;
+    while shop.instances().all.len() < 2 {}
+    let found = shop.instances();
+    ensure!(found.unreadable.is_empty(), "{found:?}");
+    let [first, second] = &found.all[..] else { panic!("{found:?}") };
+    ensure!(first.uri() == "http://shop1:80/", "{first:?}");
+    ensure!(first.payload["color"] == "red", "{first:?}");
+    ensure!(second.payload.to_string().contains("text"), "{second:?}");
+
+    // Java names the class of a payload, and reads no other.
+    let payload: Json = r#"{"@class":"java.util.HashMap","color":"blue"}"#.parse()?;
+    let mut ours = Instance::new("shop", "ours").at("here", 443).payload(payload);
+    ours.uri_spec.clone_from(&first.uri_spec);
+    let registration = services.register(&ours).await?;
+    let answer = partner.ask("find")?;
+    ensure!(answer == "http://here:443/ {color=blue}", "{answer}");
+    ensure!(services.names().await? == ["shop"]);
+    while shop.instances().all.len() < 3 {}
+    let chosen: std::collections::BTreeSet<_> =
+        (0..3).filter_map(|_| Some(shop.choose()?.id.clone())).collect();
+    ensure!(chosen.len() == 3, "{chosen:?}");
+    Ok(registration.release().await?)
+}
+
+async fn parties_of_kazoo(client: &Client, partner: &mut Partner) -> Result<()> {
+    let party = client.group("/party").layout(GroupLayout::Party);
+    let shallow = client.group("/shallow").layout(GroupLayout::ShallowParty);
+    partner.ask("join")?;
+    let both = (party.join("ours", "").await?, shallow.join("ours", "").await?);
+    let answer = partner.ask("members")?;
+    ensure!(answer == "['ours', 'theirs'] ['ours', 'theirs']", "{answer}");
+    for group in [&party, &shallow] {
+        ensure!(names(&group.members().await?) == ["ours", "theirs"]);
+    }
+    partner.ask("leave")?;
+    ensure!(names(&party.members().await?) == ["ours"]);
+    both.0.release().await?;
+    Ok(both.1.release().await?)
+}
+
+#[test]
+#[ignore = "needs ZooKeeper, Curator, kazoo"]
+fn java_and_python_programs_see_our_members_and_services() -> Result<()> {
+    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
+    for kind in [Kind::QUORATE, reference()] {
+        let server = Server::start(kind, Config::default())?;
+        let mut curator = Partner::curator(&server, CURATOR)?;
+        let mut kazoo = Partner::kazoo(&server, KAZOO)?;
+        ensure!(curator.wait()? == "ready" && kazoo.wait()? == "ready");
+        runtime.block_on(async {
+            let client = Client::connect(&server.address().to_string()).await?;
+            members_of_curator(&client, &mut curator).await?;
+            services_of_curator(&client, &mut curator).await?;
+            parties_of_kazoo(&client, &mut kazoo).await
+        })?;
+    }
+    Ok(())
+}

@@ -1,0 +1,287 @@
+//! Fleets in which programs of Curator or kazoo and ours want one lock, while processes are killed
+//! or sleep longer than their sessions, and leaders are cut off from everybody.
+
+use anyhow::{Context, Result, ensure};
+use e2e::ensemble::Ensemble;
+use e2e::network::{Network, Space};
+use e2e::partitions::{Fault, config};
+use e2e::partner::Partner;
+use e2e::servers::{Kind, ours, reference};
+use e2e::signals::signal;
+use quorate_client::Client;
+use rustix::process::Signal;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::mpsc::{Receiver, Sender, channel};
+use std::thread;
+use std::time::{Duration, Instant};
+
+const KAZOO: &str = include_str!("lock_contention/holder.py");
+const CURATOR: &str = include_str!("lock_contention/Holder.java");
+
+/// What happens to a holder.
+#[derive(Clone, Copy, Debug)]
+enum Fate {
+    /// It gives the lock back.
+    Release,
+    /// It is killed, and its session ends later.
+    Kill,
+    /// It sleeps until another one holds the lock.
+    Sleep,
+}
+
+/// The fates of one holder after the other. Theirs and ours often take turns, so that each meets all
+/// of them.
+const FATES: [Fate; 9] = [
+    Fate::Release,
+    Fate::Sleep,
+    Fate::Release,
+    Fate::Kill,
+    Fate::Kill,
+    Fate::Release,
+    Fate::Sleep,
+    Fate::Release,
+    Fate::Release,
+];
+/// Which of the programs of a fleet are ours.
+const PROGRAMS: [bool; 4] = [false, true, false, true];
+/// How long nobody may hold the lock: a session has to end, and a JVM to start.
+const GAP_MAX: Duration = Duration::from_secs(60);
+/// How long a program may go on when another one holds the lock. All are told that they lose it, but
+/// a JVM that wakes up takes its time.
+const END_MAX: Duration = Duration::from_secs(20);
+/// How long a fleet says nothing until somebody looks at its line.
+const LOOK_TIME: Duration = Duration::from_millis(100);
+/// How long a leader is cut off: until sessions of 4 s may have ended.
+const CUT_TIME: Duration = Duration::from_secs(5);
+
+/// Whose programs there are beside ours.
+#[derive(Clone, Copy, Debug)]
+enum Library {
+    Curator,
+    Kazoo,
+}
+
+struct Program {
+    partner: Partner,
+    is_ours: bool,
+    /// Since when it should have ended.
+    is_late_from: Option<Instant>,
+}
+
+/// Programs that want one lock.
+struct Fleet<'a> {
+    library: Library,
+    space: &'a Space,
+    /// The addresses of all members.
+    servers: &'a str,
+    programs: BTreeMap<usize, Program>,
+    started: usize,
+    /// What programs say, and `None` when one has ended.
+    heard: Receiver<(usize, Option<String>)>,
+    speaker: Sender<(usize, Option<String>)>,
+    holder: Option<usize>,
+    /// Whether the holder has met its fate.
+    is_doomed: bool,
+    last_token: i64,
+}
+
+impl Fleet<'_> {
+    fn new<'a>(library: Library, space: &'a Space, servers: &'a str) -> Fleet<'a> {
+        let (speaker, heard) = channel();
+        Fleet {
+            library,
+            space,
+            servers,
+            programs: BTreeMap::new(),
+            started: 0,
+            heard,
+            speaker,
+            holder: None,
+            is_doomed: false,
+            last_token: 0,
+        }
+    }
+
+    /// The folder that stands for the lock.
+    fn folder(&self) -> String {
+        format!("/fleet/{:?}", self.library).to_lowercase()
+    }
+
+    /// Whether all programs but one stand in the line. Ours start sooner, and would have it for
+    /// themselves.
+    fn is_complete(&self) -> Result<bool> {
+        let mut list = ours("shell")?;
+        list.args(["-server", self.servers, "ls", &self.folder()]);
+        // It may come to a leader that is cut off, and then lists nothing.
+        let listed = self.space.run(|| Ok(list.output()?))?;
+        Ok(String::from_utf8_lossy(&listed.stdout).matches("lock").count() + 1 >= PROGRAMS.len())
+    }
+
+    fn start(&mut self, is_ours: bool) -> Result<()> {
+        let (library, servers, folder) = (self.library, self.servers, self.folder());
+        let mut partner = self.space.run(|| match (is_ours, library) {
+            (true, _) => {
+                let layout = format!("{library:?}").to_lowercase();
+                let mut command = ours("lock")?;
+                command.args(["--server", servers, "--timeout", "4", "--layout", &layout]);
+                command.args([
+                    &folder,
+                    "--",
+                    "sh",
+                    "-c",
+                    "echo held $QUORATE_TOKEN; read go; echo free",
+                ]);
+                Partner::start(command)
+            }
+            (false, Library::Curator) => Partner::curator_at(servers, CURATOR),
+            (false, Library::Kazoo) => Partner::kazoo_at(servers, KAZOO),
+        })?;
+        self.started += 1;
+        let (number, speaker) = (self.started, self.speaker.clone());
+        // Without a listener the test is over.
+        partner.listen(move |line| _ = speaker.send((number, line)));
+        self.programs.insert(number, Program { partner, is_ours, is_late_from: None });
+        Ok(())
+    }
+
+    /// Lets each holder meet its fate, and checks that nobody holds the lock beside it.
+    fn run(&mut self) -> Result<()> {
+        PROGRAMS.into_iter().try_for_each(|is_ours| self.start(is_ours))?;
+        let mut fates = FATES.into_iter().peekable();
+        let mut last = Instant::now();
+        while let Some(fate) = fates.peek() {
+            if let Ok((number, line)) = self.heard.recv_timeout(LOOK_TIME) {
+                self.hear(number, line.as_deref())?;
+            } else if let Some(holder) = self.holder.filter(|_| !self.is_doomed)
+                && self.is_complete()?
+            {
+                self.meet(holder, *fate)?;
+                fates.next();
+                last = Instant::now();
+            }
+            ensure!(last.elapsed() < GAP_MAX, "nobody comes next; holder: {:?}", self.holder);
+            for (number, program) in &self.programs {
+                let is_late = program.is_late_from.is_some_and(|from| from.elapsed() > END_MAX);
+                ensure!(!is_late, "{number} goes on without the lock (ours: {})", program.is_ours);
+            }
+        }
+        Ok(())
+    }
+
+    fn hear(&mut self, number: usize, line: Option<&str>) -> Result<()> {
+        if line.is_none() {
+            let ended = self.programs.remove(&number).context("it has ended twice")?;
+            self.holder = self.holder.filter(|holder| *holder != number);
+            return self.start(ended.is_ours);
+        }
+        let Some(token) = line.and_then(|line| line.strip_prefix("held ")) else { return Ok(()) };
+        let token = token.parse()?;
+        ensure!(token > self.last_token, "the token {token} does not grow");
+        (self.last_token, self.is_doomed) = (token, false);
+        match self.holder.replace(number) {
+            Some(before) => self.is_lost(before),
+            None => Ok(()),
+        }
+    }
+
+    /// Somebody else holds the lock now: this program wakes up if it sleeps, and has to end.
+    fn is_lost(&mut self, number: usize) -> Result<()> {
+        let Some(program) = self.programs.get_mut(&number) else { return Ok(()) };
+        program.is_late_from = Some(Instant::now());
+        signal(&program.partner.process, Signal::CONT)
+    }
+
+    fn meet(&mut self, number: usize, fate: Fate) -> Result<()> {
+        let Some(program) = self.programs.get_mut(&number) else { return Ok(()) };
+        self.is_doomed = true;
+        match fate {
+            Fate::Release => {
+                self.holder = None;
+                // If it has ended meanwhile, that is heard next.
+                let _ = program.partner.say("go");
+            }
+            Fate::Kill => program.partner.process.kill()?,
+            Fate::Sleep => signal(&program.partner.process, Signal::STOP)?,
+        }
+        Ok(())
+    }
+}
+
+/// A server that has lost the leader goes on answering its clients for some ticks. Meanwhile the
+/// leader ends their sessions, and gives their locks to others.
+#[test]
+#[ignore = "needs root"]
+fn a_holder_knows_of_its_loss_though_its_server_does_not() -> Result<()> {
+    let mut network = Network::new(4)?;
+    let spaces = network.spaces.clone();
+    let mut config = config();
+    // Followers hear nothing for 8 s before they give up their leader; the session ends after 2.
+    config.lines.push("syncLimit=40".to_owned());
+    let kinds = [Kind::QUORATE, Kind::QUORATE, Kind::QUORATE];
+    let mut ensemble = Ensemble::in_spaces(&kinds, config, &spaces[..3])?;
+    ensemble.start_all()?;
+    let leader = ensemble.wait_for_leader()?;
+    let follower = (leader + 1) % 3;
+    let [at_follower, at_leader] = [follower, leader].map(|n| ensemble.address(n).to_string());
+    let cut = || network.cut(&Fault::Split(BTreeSet::from([follower])).cuts(3));
+    spaces[3].run(|| {
+        let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
+        runtime.block_on(async {
+            let connect = |address: &str| {
+                Client::builder(address).session_timeout(Duration::from_secs(2)).connect()
+            };
+            let (holder, other) = (connect(&at_follower).await?, connect(&at_leader).await?);
+            let first = holder.lock("/l").take().await?;
+            tokio::task::block_in_place(cut)?;
+            let second = other.lock("/l").take().await?;
+            ensure!(!first.is_held(), "two hold the lock");
+            ensure!(second.token() > first.token());
+            Ok(())
+        })
+    })
+}
+
+/// Two fleets at one ensemble, whose leader is cut off twice.
+fn check(kind: &Kind) -> Result<()> {
+    // The last space is that of the programs.
+    let mut network = Network::new(4)?;
+    let spaces = network.spaces.clone();
+    let kinds = [kind.clone(), kind.clone(), kind.clone()];
+    let mut ensemble = Ensemble::in_spaces(&kinds, config(), &spaces[..3])?;
+    ensemble.start_all()?;
+    let servers: Vec<String> = ensemble.addresses().iter().map(ToString::to_string).collect();
+    let servers = servers.join(",");
+    thread::scope(|scope| {
+        let fleets = [Library::Curator, Library::Kazoo].map(|library| {
+            let (space, servers) = (&spaces[3], &servers);
+            scope.spawn(move || Fleet::new(library, space, servers).run())
+        });
+        for _ in 0..2 {
+            thread::sleep(CUT_TIME);
+            cut_leader_off(&ensemble, &mut network)?;
+        }
+        for fleet in fleets {
+            fleet.join().map_err(|_| anyhow::anyhow!("a fleet panicked"))??;
+        }
+        Ok(())
+    })
+}
+
+fn cut_leader_off(ensemble: &Ensemble, network: &mut Network) -> Result<()> {
+    let leader = ensemble.wait_for_leader()?;
+    network.cut(&Fault::Split(BTreeSet::from([leader])).cuts(network.spaces.len()))?;
+    thread::sleep(CUT_TIME);
+    network.heal()
+}
+
+#[test]
+#[ignore = "needs root, Curator, kazoo"]
+fn programs_of_all_libraries_take_turns_on_our_ensemble() -> Result<()> {
+    check(&Kind::QUORATE)
+}
+
+#[test]
+#[ignore = "needs root, ZooKeeper, Curator, kazoo"]
+fn programs_of_all_libraries_take_turns_on_the_references_ensemble() -> Result<()> {
+    check(&reference())
+}

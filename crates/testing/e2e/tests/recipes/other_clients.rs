@@ -1,0 +1,122 @@
+//! Recipes together with programs of Curator and kazoo, on our server and on the reference.
+
+use anyhow::{Result, ensure};
+use e2e::partner::Partner;
+use e2e::servers::{Config, Kind, Server, reference};
+use quorate_client::{Client, Layout};
+use std::time::Duration;
+
+const KAZOO: &str = include_str!("other_clients/recipes.py");
+const CURATOR: &str = include_str!("other_clients/Recipes.java");
+
+/// A program with the other library, and our client at the same server.
+struct Pair {
+    partner: Partner,
+    client: Client,
+    layout: Layout,
+    /// The folder that the program has for its nodes.
+    root: &'static str,
+}
+
+impl Pair {
+    async fn new(server: &Server, layout: Layout) -> Result<Pair> {
+        let (mut partner, root) = match layout {
+            Layout::Kazoo => (Partner::kazoo(server, KAZOO)?, "/kazoo"),
+            Layout::Curator => (Partner::curator(server, CURATOR)?, "/curator"),
+        };
+        ensure!(partner.wait()? == "ready");
+        let client = Client::connect(&server.address().to_string()).await?;
+        Ok(Pair { partner, client, layout, root })
+    }
+
+    fn path(&self, name: &str) -> String {
+        format!("{}/{name}", self.root)
+    }
+
+    async fn check(&mut self) -> Result<()> {
+        self.leases_are_shared().await?;
+        self.barriers_keep_back().await?;
+        self.items_go_both_ways().await?;
+        self.all_count_together().await
+    }
+
+    async fn leases_are_shared(&mut self) -> Result<()> {
+        let semaphore = self.client.semaphore(&self.path("semaphore"), 2).layout(self.layout);
+        let first = semaphore.take().await?;
+        self.partner.ask("take lease")?;
+        ensure!(semaphore.try_take().await?.is_none(), "there is a third lease");
+        self.partner.ask("give lease")?;
+        let second = semaphore.take().await?;
+        self.partner.say("take lease")?;
+        // It stands in the line, and may have made its node.
+        while semaphore.contenders().await?.len() < 3 {}
+        ensure!(self.partner.is_silent()?, "there is a third lease");
+        first.release().await?;
+        self.partner.wait()?;
+        second.release().await?;
+        self.partner.ask("give lease")?;
+        Ok(())
+    }
+
+    async fn barriers_keep_back(&mut self) -> Result<()> {
+        let barrier = self.client.barrier(&self.path("barrier"));
+        self.partner.ask("set barrier")?;
+        ensure!(!barrier.wait_within(Duration::from_millis(50)).await?);
+        self.partner.say("wait at barrier")?;
+        ensure!(self.partner.is_silent()?, "it has passed the barrier");
+        barrier.remove().await?;
+        self.partner.wait()?;
+        barrier.wait().await?;
+
+        let double_barrier = self.client.double_barrier(&self.path("double"), 2);
+        for _ in 0..2 {
+            self.partner.say("enter")?;
+            ensure!(self.partner.is_silent()?, "it is inside alone");
+            let inside = double_barrier.enter().await?;
+            self.partner.wait()?;
+            self.partner.say("leave")?;
+            ensure!(self.partner.is_silent()?, "it has left alone");
+            inside.leave().await?;
+            self.partner.wait()?;
+        }
+        Ok(())
+    }
+
+    async fn items_go_both_ways(&mut self) -> Result<()> {
+        let queue = self.client.queue(&self.path("queue")).layout(self.layout);
+        self.partner.ask("put item")?;
+        let item = queue.take().await?;
+        ensure!(item.data() == "theirs", "{item:?}");
+        queue.put("ours").await?;
+        // It passes the item that is taken.
+        ensure!(self.partner.ask("take item")? == "ours");
+        item.confirm().await?;
+        ensure!(queue.try_take().await?.is_none(), "an item comes again");
+        Ok(())
+    }
+
+    async fn all_count_together(&mut self) -> Result<()> {
+        let counter = self.client.counter(&self.path("counter")).layout(self.layout);
+        let small = self.client.counter(&self.path("small")).small();
+        for (counter, command) in [(counter, "count"), (small, "count small")] {
+            for sum in [1, 3, 5] {
+                ensure!(self.partner.ask(command)? == sum.to_string());
+                ensure!(counter.add(1).await? == sum + 1);
+            }
+        }
+        Ok(())
+    }
+}
+
+#[test]
+#[ignore = "needs ZooKeeper, Curator, kazoo"]
+fn java_and_python_programs_take_part_in_recipes() -> Result<()> {
+    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
+    for kind in [Kind::QUORATE, reference()] {
+        let server = Server::start(kind, Config::default())?;
+        for layout in [Layout::Kazoo, Layout::Curator] {
+            runtime.block_on(async { Pair::new(&server, layout).await?.check().await })?;
+        }
+    }
+    Ok(())
+}

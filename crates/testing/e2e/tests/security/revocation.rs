@@ -1,0 +1,117 @@
+//! Certificates that are asked about online (`ssl.ocsp`, `ssl.quorum.ocsp`), with OpenSSL as the
+//! authority, the responder and the client.
+
+use crate::security::responder::{Responder, authority, openssl};
+use anyhow::Result;
+use e2e::ensemble::Ensemble;
+use e2e::faults;
+use e2e::load::create;
+use e2e::play::Client;
+use e2e::program::Hello;
+use e2e::servers::{Config, Kind, Server, free_port, reference};
+use std::path::Path;
+use std::time::{Duration, Instant};
+use std::{fs, thread};
+
+/// The settings of a server with this key store that asks about all others.
+fn settings(prefix: &str, key_store: &Path) -> Vec<String> {
+    let trust_store = authority("authority.pem");
+    vec![
+        format!("{prefix}.keyStore.location={}", key_store.display()),
+        format!("{prefix}.trustStore.location={}", trust_store.display()),
+        format!("{prefix}.ocsp=true"),
+    ]
+}
+
+const REFUSED: &str = "refused a client at the TLS port";
+
+/// Asks a new server by TLS who it is, with this certificate. Returns what it answers and logs.
+fn ask(server: &Path, client: &Path) -> Result<(String, String)> {
+    let port = free_port()?;
+    let mut lines = settings("ssl", server);
+    lines.push(format!("secureClientPort={port}"));
+    let server = Server::start(Kind::QUORATE, Config { lines, properties: Vec::new() })?;
+    let (address, client) = (format!("127.0.0.1:{port}"), client.display().to_string());
+    let arguments = ["s_client", "-quiet", "-connect", &address, "-cert", &client, "-key", &client];
+    // The client may fail, which is what a part of the tests wants.
+    let answer = openssl(&arguments, b"srvr").unwrap_or_default();
+    // The log is written by a thread of its own, so a refusal may reach the client first.
+    let deadline = Instant::now() + Duration::from_secs(20);
+    while answer.is_empty() && !server.log_tail().contains(REFUSED) && Instant::now() < deadline {
+        thread::sleep(Duration::from_millis(20));
+    }
+    Ok((String::from_utf8_lossy(&answer).into_owned(), server.log_tail()))
+}
+
+#[test]
+#[ignore = "needs openssl"]
+fn a_client_is_served_if_the_responder_calls_its_certificate_good() {
+    let responder = Responder::start().unwrap();
+    let server = responder.sign(1, "/").unwrap();
+    let check = |client: &Path, cause: Option<&str>| {
+        let (answer, log) = ask(&server, client).unwrap();
+        let Some(cause) = cause else { return assert!(answer.contains("Mode: "), "{answer}{log}") };
+        assert!(!answer.contains("Mode: "), "{answer}");
+        let lines = log.lines().filter(|line| line.contains(REFUSED));
+        let refused: Vec<_> = lines.collect();
+        assert!(matches!(refused[..], [line] if line.contains(cause)), "{log}");
+    };
+    check(&responder.sign(1, "/").unwrap(), None);
+    check(
+        &responder.sign(2, "/").unwrap(),
+        Some("the certificate CN=2 was revoked at 2026-02-03T04:05:06Z (KeyCompromise)"),
+    );
+    check(&responder.sign(3, "/").unwrap(), Some("it does not know the certificate"));
+    check(&responder.sign(5, "/expired").unwrap(), Some("has expired at 2026-01-02T04:04:05Z"));
+    let gone = responder.sign_for(1, &format!("http://127.0.0.1:{}/", free_port().unwrap()));
+    check(&gone.unwrap(), Some("does not answer: Connection refused"));
+}
+
+/// Three members that ask about each other.
+fn ensemble(kinds: &[Kind; 3], responder: &Responder) -> Result<Ensemble> {
+    let mut config = faults::config_of(&kinds[0]);
+    config.lines.extend(settings("ssl.quorum", &responder.sign(1, "/")?));
+    config.lines.push("sslQuorum=true".to_owned());
+    Ensemble::new(kinds, config)
+}
+
+#[test]
+#[ignore = "needs ZooKeeper, openssl"]
+fn members_of_both_kinds_ask_about_each_other() {
+    let responder = Responder::start().unwrap();
+    let kinds = [reference(), Kind::QUORATE, Kind::QUORATE];
+    let mut ensemble = ensemble(&kinds, &responder).unwrap();
+    ensemble.start_led_by_last_voter().unwrap();
+    for n in 0..3 {
+        let mut client = Client::default();
+        client.connect(ensemble.address(n), &Hello::new_session(), &[]).unwrap();
+        create(&mut client, &format!("/{n}"), "").unwrap();
+    }
+    assert!(responder.asked() > 0);
+}
+
+#[test]
+#[ignore = "needs openssl"]
+fn a_member_with_a_revoked_certificate_stays_out() {
+    let responder = Responder::start().unwrap();
+    let kinds = [Kind::QUORATE, Kind::QUORATE, Kind::QUORATE];
+    let mut ensemble = ensemble(&kinds, &responder).unwrap();
+    let revoked = responder.sign(2, "/").unwrap();
+    ensemble.configure(2, &format!("ssl.quorum.keyStore.location={}", revoked.display()));
+    (0..3).for_each(|n| ensemble.start(n).unwrap());
+    (0..2).for_each(|n| ensemble.wait_for(n).unwrap());
+    let log = || (0..2).map(|n| fs::read_to_string(ensemble.log_path(n)).unwrap()).collect();
+    let deadline = Instant::now() + Duration::from_secs(20);
+    loop {
+        let log: String = log();
+        let is_refused = |line: &str| {
+            line.contains("refused a member's connection") && line.contains("CN=2 was revoked at")
+        };
+        if log.lines().any(is_refused) {
+            break;
+        }
+        assert!(Instant::now() < deadline, "{log}");
+        thread::sleep(Duration::from_millis(20));
+    }
+    assert_ne!(ensemble.leader(), Some(2));
+}

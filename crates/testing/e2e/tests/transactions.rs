@@ -1,0 +1,187 @@
+//! Transactions over real databases: money that must not get lost, clients in Python, and operators.
+
+use anyhow::{Context, Result, ensure};
+use e2e::bank::{self, Tellers};
+use e2e::servers::{Config, Kind, Server, cache, free_port, number_from, ours};
+use e2e::tx_server::{TxServer, python};
+use std::path::Path;
+use std::process::Command;
+use std::time::{Duration, Instant};
+use test_env::databases::{Kind as Software, Server as Database};
+
+fn run_bank(tellers: Tellers<'_>, seconds: u64) -> Result<()> {
+    let time = Duration::from_secs(number_from("E2E_BANK_SECONDS", seconds));
+    let report = bank::run(tellers, time, number_from("E2E_SEED", 1))?;
+    eprintln!("{report}");
+    ensure!(report.committed > 100 && report.faults > 5, "{report}");
+    Ok(())
+}
+
+#[test]
+#[ignore = "needs databases"]
+fn no_money_is_lost_while_everything_fails() -> Result<()> {
+    run_bank(Tellers::Rust(Path::new(env!("CARGO_BIN_EXE_bank"))), 15)
+}
+
+#[test]
+#[ignore = "needs databases"]
+fn no_money_is_lost_through_the_python_client() -> Result<()> {
+    run_bank(Tellers::Python, 20)
+}
+
+#[test]
+#[ignore = "needs databases; slow"]
+fn no_money_is_lost_through_the_python_client_in_ten_minutes() -> Result<()> {
+    run_bank(Tellers::Python, 600)
+}
+
+/// A bank, a shop and an ensemble.
+struct Setting {
+    postgres: Database,
+    shop: Database,
+    ensemble: Server,
+    /// Where the Python programs run a service.
+    service: u16,
+}
+
+impl Setting {
+    fn start(kind: Software) -> Result<Setting> {
+        let (postgres, shop) =
+            (Database::start(Software::Postgres, &[])?, Database::start(kind, &[])?);
+        let table = "CREATE TABLE accounts (id INT PRIMARY KEY, balance INT NOT NULL)";
+        let rows = "INSERT INTO accounts VALUES (1, 100), (2, 100), (3, 100)";
+        postgres.run(&format!("{table}; {rows}"))?;
+        shop.run(&format!("CREATE DATABASE shop; USE shop; {table}; {rows}"))?;
+        let ensemble = Server::start(Kind::QUORATE, Config::default())?;
+        Ok(Setting { postgres, shop, ensemble, service: free_port()? })
+    }
+
+    fn serve(&self, tx: Command) -> Result<TxServer> {
+        let socket = self.postgres.socket().to_str().context("a name")?.replace('/', "%2F");
+        let shop = self.shop.parameters("shop");
+        let databases = format!("bank postgres://postgres@{socket}/postgres\nshop {shop}\n");
+        let allow = ["--allow", &format!("http://127.0.0.1:{}", self.service)];
+        TxServer::start(tx, &self.ensemble.address().to_string(), &databases, &allow)
+    }
+
+    fn program(&self, name: &str, server: &TxServer) -> Result<Command> {
+        let mut program = python(name)?;
+        program
+            .args([&server.address, &self.postgres.parameters("postgres")])
+            .arg(self.shop.socket());
+        Ok(program)
+    }
+
+    fn run(&self, name: &str, server: &TxServer, more: &[&str]) -> Result<()> {
+        let status = self.program(name, server)?.args(more).status()?;
+        ensure!(status.success(), "{name}: {status}");
+        Ok(())
+    }
+}
+
+/// Waits until `quorate tx list` succeeds or fails as wanted, and prints this text.
+fn lists(server: &TxServer, is_clean: bool, part: &str) -> Result<String> {
+    let began = Instant::now();
+    loop {
+        let (succeeds, text) = server.tool(&["list"])?;
+        if succeeds == is_clean
+            && text.contains(part)
+            && is_clean == text.contains("nothing is in doubt")
+        {
+            return Ok(text);
+        }
+        ensure!(began.elapsed() < Duration::from_secs(40), "expected {part:?}:\n{text}");
+        std::thread::sleep(Duration::from_millis(100));
+    }
+}
+
+fn clients_work(kind: Software) -> Result<()> {
+    let setting = Setting::start(kind)?;
+    let server = setting.serve(ours("tx")?)?;
+    setting.run("statements.py", &server, &[])?;
+    setting.run("client.py", &server, &[&setting.service.to_string()])?;
+    let text = lists(&server, true, "bank: fsync = off")?;
+    ensure!(text.starts_with("nothing is in doubt\n"), "{text}");
+    Ok(())
+}
+
+#[test]
+#[ignore = "needs databases"]
+fn python_programs_and_the_manuals_examples_work() -> Result<()> {
+    clients_work(Software::MariaDb)
+}
+
+#[test]
+#[ignore = "needs databases, MySQL; slow"]
+fn python_programs_work_with_mysql() -> Result<()> {
+    clients_work(Software::MySql)
+}
+
+#[test]
+#[ignore = "needs databases"]
+fn the_list_claims_no_more_than_it_has_seen() -> Result<()> {
+    let mut setting = Setting::start(Software::MariaDb)?;
+    let server = setting.serve(ours("tx")?)?;
+    let ensemble = setting.ensemble.address().to_string();
+    let domain = ours("shell")?.args(["-server", &ensemble, "get", "/quorate/tx"]).output()?;
+    let domain = String::from_utf8(domain.stdout)?;
+    for (domain, id, text) in [
+        (domain.lines().next().context("no domain")?, "99-1", "the ensemble has never seen it"),
+        ("aaaaaaaa", "aaaaaaaa/99-1", "from before a reset"),
+    ] {
+        let change = "BEGIN; UPDATE accounts SET balance = 0";
+        setting
+            .postgres
+            .run(&format!("{change}; PREPARE TRANSACTION 'quorate/{domain}/99-1/0'"))?;
+        for command in [&["recover"][..], &["show", id]] {
+            let (is_clean, shown) = server.tool(command)?;
+            ensure!(!is_clean && shown.contains(text), "{shown}");
+        }
+        let is_own = !id.contains('/');
+        ensure!(!is_own || server.tool(&["recover"])?.1.contains("99-1 in bank"));
+        let resolved = if is_own { "99-1: aborted\n" } else { "1 branches rolled back\n" };
+        ensure!(server.tool(&["resolve", id, "abort"])? == (true, resolved.to_owned()));
+        ensure!(server.tool(&["recover"])?.0);
+    }
+    ensure!(setting.postgres.run("SELECT min(balance) FROM accounts")? == "100");
+
+    for (how, error) in [("commit", "neither the ensemble nor"), ("seen", "has no report")] {
+        let (succeeds, text) = server.tool(&["resolve", "99-2", how])?;
+        ensure!(!succeeds && text.contains(error), "{text}");
+    }
+
+    setting.shop.kill()?;
+    lists(&server, false, "not checked: shop")?;
+    setting.shop.start_again()?;
+
+    // Its service is gone when the transaction commits.
+    setting.run("abandon.py", &server, &[&setting.service.to_string(), "step"])?;
+    let text = lists(&server, false, "the confirm of step stock is stuck")?;
+    let id = text.lines().find_map(|line| line.split_once(": the confirm")).context("a line")?.0;
+    ensure!(server.tool(&["retry", id, "stock"])?.0 && !server.tool(&["give-up", id, "other"])?.0);
+    ensure!(server.tool(&["give-up", id, "stock"])?.0);
+    lists(&server, true, "")?;
+    ensure!(server.tool(&["show", id])?.1.ends_with(&format!("{id}: committed\n")));
+    ensure!(!server.tool(&["resolve", id, "abort"])?.0);
+    Ok(())
+}
+
+#[test]
+#[ignore = "needs databases, the previous release"]
+fn what_the_previous_release_left_in_doubt_is_recovered() -> Result<()> {
+    let setting = Setting::start(Software::MariaDb)?;
+    let mut previous = Command::new(cache()?.join("previous-release/quorate"));
+    previous.arg("tx");
+    let old = setting.serve(previous)?;
+    // The program kills the server with one transaction decided, and one only prepared.
+    let (port, pid) = (setting.service.to_string(), old.process.id().to_string());
+    setting.run("abandon.py", &old, &[&port, &pid])?;
+    ensure!(setting.shop.run("XA RECOVER")?.lines().count() == 2);
+    let new = setting.serve(ours("tx")?)?;
+    setting.run("abandon.py", &new, &[&port, "await"])?;
+    lists(&new, true, "")?;
+    let sql = "SELECT balance FROM accounts ORDER BY id";
+    ensure!(setting.postgres.run(sql)? == "90\n100\n100");
+    ensure!(setting.shop.run(&format!("USE shop; {sql}"))? == "110\n100\n100");
+    Ok(())
+}

@@ -1,0 +1,111 @@
+//! The ensemble that keeps the outcome: three members that decide one value.
+
+use crate::commit::disk::Disk;
+use atomic_commit::Outcome;
+use base::{Lsn, Machine, NodeId, Rng, Time};
+use bytes::Bytes;
+use paxos::synod::{Config, Input, Message, Output, Record, Synod};
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+/// One member.
+#[derive(Debug)]
+pub(crate) struct Keeper {
+    id: NodeId,
+    synod: Synod,
+    disk: Disk<Record, (NodeId, Message)>,
+    /// Who waits for the outcome.
+    askers: BTreeSet<NodeId>,
+    /// Counts the starts.
+    life: u32,
+}
+
+/// What it wants of the world.
+#[derive(Debug)]
+pub(crate) enum Wants {
+    Send(NodeId, Message),
+    Sync(Lsn),
+    Tell(NodeId, Outcome),
+}
+
+/// The members of the ensemble.
+pub(crate) const KEEPERS: [NodeId; 3] = [NodeId(101), NodeId(102), NodeId(103)];
+
+impl Keeper {
+    pub(crate) fn new(id: NodeId, rng: Rng) -> Keeper {
+        let disk = Disk::new(Some(Record::FIRST));
+        Keeper { id, synod: synod(id, Record::FIRST, rng), disk, askers: BTreeSet::new(), life: 0 }
+    }
+
+    /// The process dies, and starts again at some time.
+    pub(crate) fn restart(&mut self, rng: Rng, keeps: impl FnOnce(usize) -> usize) {
+        self.disk.crash(keeps);
+        let record = self.disk.durable.clone().unwrap_or(Record::FIRST);
+        self.synod = synod(self.id, record, rng);
+        self.askers.clear();
+        self.life += 1;
+    }
+
+    pub(crate) fn life(&self) -> u32 {
+        self.life
+    }
+
+    pub(crate) fn deadline(&self) -> Option<Time> {
+        self.synod.deadline()
+    }
+
+    /// Somebody wants this outcome, or to know the other one.
+    pub(crate) fn propose(&mut self, now: Time, from: NodeId, outcome: Outcome) -> Vec<Wants> {
+        self.askers.insert(from);
+        self.give(now, Input::Proposed(encode(outcome)))
+    }
+
+    pub(crate) fn synced(&mut self, now: Time, lsn: Lsn) -> Vec<Wants> {
+        let free = self.disk.sync(lsn);
+        let mut wants: Vec<Wants> =
+            free.into_iter().map(|(to, message)| Wants::Send(to, message)).collect();
+        wants.extend(self.give(now, Input::Durable(lsn)));
+        wants
+    }
+
+    pub(crate) fn give(&mut self, now: Time, input: Input) -> Vec<Wants> {
+        let (mut out, mut wants) = (Vec::new(), Vec::new());
+        self.synod.handle(now, input, &mut out);
+        for output in out {
+            match output {
+                Output::Persist { lsn, record } => {
+                    self.disk.write(lsn, record);
+                    wants.push(Wants::Sync(lsn));
+                }
+                Output::Send { to, message, after } => {
+                    let free = self.disk.hold(after, (to, message));
+                    wants.extend(free.map(|(to, message)| Wants::Send(to, message)));
+                }
+                Output::Chosen(value) => {
+                    let outcome = decode(&value);
+                    let askers = std::mem::take(&mut self.askers);
+                    wants.extend(askers.into_iter().map(|asker| Wants::Tell(asker, outcome)));
+                }
+            }
+        }
+        wants
+    }
+}
+
+fn synod(id: NodeId, record: Record, rng: Rng) -> Synod {
+    let mut config = Config::new(id, KEEPERS).expect("it is one of them");
+    config.round_trip = Duration::from_millis(20);
+    config.back_off_max = Duration::from_millis(200);
+    Synod::recover(config, record, rng)
+}
+
+fn encode(outcome: Outcome) -> Bytes {
+    Bytes::from_static(match outcome {
+        Outcome::Commit => b"commit",
+        Outcome::Abort => b"abort",
+    })
+}
+
+fn decode(value: &[u8]) -> Outcome {
+    if value == b"commit" { Outcome::Commit } else { Outcome::Abort }
+}

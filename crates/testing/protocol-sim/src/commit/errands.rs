@@ -1,0 +1,71 @@
+//! Seeds for a [`Fleet`]: many transactions while anything may fail, and then a time without faults.
+
+use crate::commit::fleet::Fleet;
+use crate::commit::seeds::{Reached, Report};
+use atomic_commit::manager::Answer;
+use base::Rng;
+use sim_kit::Lines;
+use std::time::Duration;
+
+/// Runs processes that move money between databases, with random faults.
+#[must_use]
+pub fn run_fleet(seed: u64, lines: Lines) -> Report {
+    let mut rng = Rng::new(seed);
+    let (processes, databases) = (rng.between(1, 3) as usize, rng.between(2, 3) as usize);
+    let mut fleet = Fleet::new(processes, databases, rng.next_u64());
+    fleet.lines = lines;
+    fleet.slowest = rng.between(200, 20_000);
+    fleet.loss = rng.below(4) * 30;
+    let mut reached = Reached::default();
+    for _ in 0..rng.between(10, 60) {
+        // Most of what matters happens within some milliseconds.
+        let pause = if rng.one_in(4) { 300_000 } else { 10_000 };
+        fleet.run(Duration::from_micros(rng.below(pause)));
+        act(&mut fleet, &mut rng, &mut reached);
+    }
+    fleet.loss = 0;
+    // Enough for all pauses, sessions and late requests to end.
+    fleet.run(CALM);
+    for _ in 0..SWEEPS {
+        (0..processes).for_each(|at| fleet.sweep(at));
+        fleet.run(CALM);
+    }
+    for answer in fleet.answers.values() {
+        match answer {
+            Answer::Committed | Answer::Committing => reached.commits += 1,
+            Answer::Aborted(_) => reached.aborts += 1,
+            Answer::Unknown => reached.unknown += 1,
+        }
+    }
+    let breach = fleet.breach.take().or_else(|| fleet.leftovers());
+    Report { seed, hash: fleet.hash, breach, reached }
+}
+
+fn act(fleet: &mut Fleet, rng: &mut Rng, reached: &mut Reached) {
+    let (processes, databases) = fleet.size();
+    let at = rng.below(processes as u64) as usize;
+    match rng.below(20) {
+        0 => {
+            fleet.kill(at);
+            reached.coordinators_lost += 1;
+        }
+        1 => {
+            // Others may have time to finish everything meanwhile.
+            fleet.pause(at, Duration::from_millis(rng.below(6_000)));
+            reached.pauses += 1;
+        }
+        2 => {
+            fleet.crash_database(rng.below(databases as u64) as usize);
+            reached.crashes += 1;
+        }
+        3 => fleet.resolve(),
+        4..8 => fleet.sweep(at),
+        _ => fleet.begin(at),
+    }
+}
+
+/// Longer than any pause, session and time-out.
+const CALM: Duration = Duration::from_secs(10);
+/// The first one may meet requests that are still under way, the second one deletes what the first has
+/// finished.
+const SWEEPS: usize = 3;

@@ -1,0 +1,456 @@
+//! The world: processes, their disks, the network between them, and the time.
+
+use crate::commit::disk::Disk;
+use crate::commit::ensemble::{KEEPERS, Keeper, Wants};
+use crate::commit::judge::{Breach, Facts, check};
+use atomic_commit::{
+    Config, Coordinator, Input, Message, Outcome, Output, Participant, Protocol, Record, Stage,
+};
+use base::{Lsn, Machine, NodeId, Rng, Time};
+use paxos::synod;
+use sim_kit::Lines;
+use sim_kit::hash::mix;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+/// The process that collects the votes. Participants have the numbers behind it.
+pub const COORDINATOR: NodeId = NodeId(0);
+
+/// A transaction, and all that has to do with it.
+pub struct World {
+    /// The time.
+    pub now: Time,
+    /// The only source of randomness.
+    pub rng: Rng,
+    /// Where the trace goes.
+    pub lines: Lines,
+    /// So many messages of 1,000 are lost.
+    pub loss: u64,
+    /// The longest way of a message, and the longest sync of a disk, in microseconds.
+    pub slowest: (u64, u64),
+    /// A hash of all that has happened.
+    pub hash: u64,
+    /// The rule that was broken first.
+    pub breach: Option<Breach>,
+    config: Config,
+    processes: BTreeMap<NodeId, Process>,
+    keepers: BTreeMap<NodeId, Keeper>,
+    down: BTreeSet<NodeId>,
+    /// The part of the network that each is in; 0 if it is not named.
+    parts: BTreeMap<NodeId, u8>,
+    events: BTreeMap<(Time, u64), Event>,
+    count: u64,
+    answer: Option<Outcome>,
+}
+
+struct Process {
+    role: Option<Role>,
+    disk: Disk<Record, Held>,
+    life: u32,
+}
+
+enum Role {
+    Coordinator(Coordinator),
+    Participant(Participant),
+}
+
+/// What waits for a disk.
+#[derive(Clone, Copy, Debug)]
+enum Held {
+    Send(NodeId, Message),
+    Answer(Outcome),
+}
+
+#[derive(Debug)]
+enum Event {
+    Arrives { from: NodeId, to: NodeId, message: Message },
+    Synced { by: NodeId, life: u32, lsn: Lsn },
+    Proposed { from: NodeId, to: NodeId, outcome: Outcome },
+    Told { to: NodeId, from: NodeId, outcome: Outcome },
+    Synod { from: NodeId, to: NodeId, message: synod::Message },
+    SynodSynced { by: NodeId, lsn: Lsn, life: u32 },
+}
+
+impl World {
+    /// A coordinator and its participants, all at work.
+    #[must_use]
+    pub fn new(protocol: Protocol, participants: u64, seed: u64) -> World {
+        let mut rng = Rng::new(seed);
+        let config = Config {
+            me: COORDINATOR,
+            coordinator: COORDINATOR,
+            participants: (1..=participants).map(NodeId).collect(),
+            protocol,
+            patience: PATIENCE,
+        };
+        let now = Time::from_millis(0);
+        let keepers = KEEPERS.map(|id| (id, Keeper::new(id, rng.fork())));
+        let mut world = World {
+            now,
+            rng,
+            lines: Lines::Nowhere,
+            loss: 0,
+            slowest: (1_000, 1_000),
+            hash: seed,
+            breach: None,
+            processes: BTreeMap::new(),
+            keepers: if protocol == Protocol::Replicated {
+                keepers.into()
+            } else {
+                BTreeMap::new()
+            },
+            down: BTreeSet::new(),
+            parts: BTreeMap::new(),
+            events: BTreeMap::new(),
+            count: 0,
+            answer: None,
+            config,
+        };
+        for id in [COORDINATOR].into_iter().chain(world.config.participants.clone()) {
+            let config = Config { me: id, ..world.config.clone() };
+            let role = if id == COORDINATOR {
+                Role::Coordinator(Coordinator::new(config))
+            } else {
+                Role::Participant(Participant::new(config, now))
+            };
+            world
+                .processes
+                .insert(id, Process { role: Some(role), disk: Disk::new(None), life: 0 });
+        }
+        world
+    }
+
+    /// The participants.
+    #[must_use]
+    pub fn participants(&self) -> &[NodeId] {
+        &self.config.participants
+    }
+
+    /// The members of the ensemble, if the protocol has one.
+    pub fn keepers(&self) -> impl Iterator<Item = NodeId> + use<> {
+        self.keepers.keys().copied().collect::<Vec<_>>().into_iter()
+    }
+
+    /// How far a participant is; `None` while its process is down.
+    #[must_use]
+    pub fn stage(&self, id: NodeId) -> Option<Stage> {
+        match self.processes.get(&id)?.role.as_ref()? {
+            Role::Participant(participant) => Some(participant.stage()),
+            Role::Coordinator(_) => None,
+        }
+    }
+
+    /// What the client was told.
+    #[must_use]
+    pub fn answer(&self) -> Option<Outcome> {
+        self.answer
+    }
+
+    /// What has become of the transaction, if anybody has finished.
+    #[must_use]
+    pub fn outcome(&self) -> Option<Outcome> {
+        self.config.participants.iter().find_map(|id| match self.stage(*id)? {
+            Stage::Finished(outcome) => Some(outcome),
+            Stage::Working | Stage::Prepared | Stage::PreCommitted => None,
+        })
+    }
+
+    /// Whether all participants have finished.
+    #[must_use]
+    pub fn is_over(&self) -> bool {
+        let finished = |id: &NodeId| matches!(self.stage(*id), Some(Stage::Finished(_)));
+        self.config.participants.iter().all(finished)
+    }
+
+    /// Ends a process. What its disk has not synced may be lost.
+    pub fn crash(&mut self, id: NodeId) {
+        if !self.down.insert(id) {
+            return;
+        }
+        self.say(|| format!("{} dies", name(id)));
+        if let Some(process) = self.processes.get_mut(&id) {
+            let rng = &mut self.rng;
+            process.disk.crash(|count| rng.below(count as u64 + 1) as usize);
+            (process.role, process.life) = (None, process.life + 1);
+        }
+    }
+
+    /// Starts a process again, with what its disk has.
+    pub fn restart(&mut self, id: NodeId) {
+        if !self.down.remove(&id) {
+            return;
+        }
+        self.say(|| format!("{} is back", name(id)));
+        let rng = &mut self.rng;
+        if let Some(keeper) = self.keepers.get_mut(&id) {
+            let fork = rng.fork();
+            return keeper.restart(fork, |count| rng.below(count as u64 + 1) as usize);
+        }
+        let config = Config { me: id, ..self.config.clone() };
+        if let Some(process) = self.processes.get_mut(&id) {
+            let record = process.disk.durable;
+            process.role = Some(if id == COORDINATOR {
+                Role::Coordinator(Coordinator::recover(config, record))
+            } else {
+                Role::Participant(Participant::recover(config, record))
+            });
+        }
+    }
+
+    /// Divides the network: who is named is cut off from all others.
+    pub fn cut(&mut self, side: &[NodeId]) {
+        let names: Vec<String> = side.iter().map(|id| name(*id)).collect();
+        self.say(|| format!("the network is cut: {} on one side", names.join(", ")));
+        self.parts = side.iter().map(|id| (*id, 1)).collect();
+    }
+
+    /// The network is whole again.
+    pub fn heal(&mut self) {
+        if !self.parts.is_empty() {
+            self.say(|| "the network is whole again".to_owned());
+            self.parts.clear();
+        }
+    }
+
+    fn reaches(&self, from: NodeId, to: NodeId) -> bool {
+        let part = |id: NodeId| self.parts.get(&id).copied().unwrap_or(0);
+        part(from) == part(to) && !self.down.contains(&to)
+    }
+
+    /// Gives a process a fact, and performs its commands.
+    pub fn give(&mut self, id: NodeId, input: Input) {
+        let mut out = Vec::new();
+        match self.processes.get_mut(&id).and_then(|process| process.role.as_mut()) {
+            Some(Role::Coordinator(machine)) => machine.handle(self.now, input, &mut out),
+            Some(Role::Participant(machine)) => machine.handle(self.now, input, &mut out),
+            None => return,
+        }
+        out.into_iter().for_each(|output| self.perform(id, output));
+    }
+
+    fn perform(&mut self, by: NodeId, output: Output) {
+        let held = match output {
+            Output::Persist { lsn, record } => {
+                let process = self.processes.get_mut(&by).expect("it runs");
+                process.disk.write(lsn, record);
+                let life = process.life;
+                let takes = self.takes(self.slowest.1);
+                return self.plan(takes, Event::Synced { by, life, lsn });
+            }
+            Output::Propose(outcome) => {
+                // Another member each time: the last one may be down.
+                let to = *self.rng.pick(&KEEPERS);
+                self.say(|| format!("{} proposes to {}", name(by), shown(outcome)));
+                return self.carry(by, to, Event::Proposed { from: by, to, outcome });
+            }
+            Output::Finish(outcome) => {
+                return self.say(|| format!("{} {}s its part", name(by), shown(outcome)));
+            }
+            Output::Send { to, message, after } => (after, Held::Send(to, message)),
+            Output::Answer { outcome, after } => (after, Held::Answer(outcome)),
+        };
+        let disk = &mut self.processes.get_mut(&by).expect("it runs").disk;
+        if let Some(free) = disk.hold(held.0, held.1) {
+            self.release(by, free);
+        }
+    }
+
+    /// What was held back may go.
+    fn release(&mut self, by: NodeId, held: Held) {
+        match held {
+            Held::Send(to, message) => self.carry(by, to, Event::Arrives { from: by, to, message }),
+            Held::Answer(outcome) => {
+                self.say(|| format!("the client is told: {}", shown(outcome)));
+                self.answer.get_or_insert(outcome);
+            }
+        }
+    }
+
+    /// Sends something over the network. Those on one machine reach each other at once.
+    fn carry(&mut self, from: NodeId, to: NodeId, event: Event) {
+        if self.rng.below(1_000) >= self.loss && self.reaches(from, to) {
+            let takes = self.takes(self.slowest.0);
+            self.plan(takes, event);
+        }
+    }
+
+    fn takes(&mut self, slowest: u64) -> Duration {
+        Duration::from_micros(self.rng.between(slowest / 2, slowest))
+    }
+
+    fn plan(&mut self, after: Duration, event: Event) {
+        self.count += 1;
+        self.events.insert((self.now + after, self.count), event);
+    }
+
+    /// Lets the next thing happen that is due until then. Returns whether there was one.
+    pub fn step(&mut self, until: Time) -> bool {
+        let due = self.processes.iter().filter_map(|(id, process)| {
+            let deadline = match process.role.as_ref()? {
+                Role::Coordinator(machine) => machine.deadline(),
+                Role::Participant(machine) => machine.deadline(),
+            };
+            Some((deadline?, *id))
+        });
+        let lives = |id: &NodeId| !self.down.contains(id);
+        let keepers = self.keepers.iter().filter(|(id, _)| lives(id));
+        let keepers = keepers.filter_map(|(id, keeper)| Some((keeper.deadline()?, *id)));
+        let due = due.chain(keepers).min().filter(|(at, _)| *at <= until);
+        let next = self.events.first_key_value().map(|(at, _)| *at).filter(|(at, _)| *at <= until);
+        match (next, due) {
+            (Some(key), due) if due.is_none_or(|(at, _)| key.0 <= at) => {
+                self.now = self.now.max(key.0);
+                let event = self.events.remove(&key).expect("it is the first one");
+                self.happens(event);
+            }
+            (_, Some((at, id))) => {
+                self.now = self.now.max(at);
+                match self.keepers.get_mut(&id) {
+                    Some(keeper) => {
+                        let wants = keeper.give(self.now, synod::Input::TimerExpired);
+                        self.fulfil(id, wants);
+                    }
+                    None => self.give(id, Input::TimerExpired),
+                }
+            }
+            (_, None) => {
+                self.now = until;
+                return false;
+            }
+        }
+        self.judge();
+        true
+    }
+
+    /// Lets this much time pass.
+    pub fn run(&mut self, time: Duration) {
+        let until = self.now + time;
+        while self.step(until) {}
+    }
+
+    fn happens(&mut self, event: Event) {
+        match event {
+            Event::Arrives { from, to, message } if self.reaches(from, to) => {
+                self.say(|| format!("{} -> {}: {}", name(from), name(to), spoken(message)));
+                self.give(to, Input::Received { from, message });
+            }
+            Event::Synced { by, life, lsn } => {
+                let process = self.processes.get_mut(&by).expect("nobody is removed");
+                if process.life == life {
+                    let free = process.disk.sync(lsn);
+                    self.give(by, Input::Durable(lsn));
+                    free.into_iter().for_each(|held| self.release(by, held));
+                }
+            }
+            Event::Proposed { from, to, outcome } if self.reaches(from, to) => {
+                let keeper = self.keepers.get_mut(&to).expect("there is an ensemble");
+                let wants = keeper.propose(self.now, from, outcome);
+                self.fulfil(to, wants);
+            }
+            Event::Told { from, to, outcome } if self.reaches(from, to) => {
+                let (ensemble, to_whom) = ("the ensemble", name(to));
+                self.say(|| format!("{ensemble} -> {to_whom}: {} is chosen", shown(outcome)));
+                self.give(to, Input::Chosen(outcome));
+            }
+            Event::Synod { from, to, message } if self.reaches(from, to) => {
+                let keeper = self.keepers.get_mut(&to).expect("there is an ensemble");
+                let wants = keeper.give(self.now, synod::Input::Received { from, message });
+                self.fulfil(to, wants);
+            }
+            Event::SynodSynced { by, lsn, life } => {
+                let is_same = self.keepers.get(&by).is_some_and(|keeper| keeper.life() == life);
+                if is_same && !self.down.contains(&by) {
+                    let keeper = self.keepers.get_mut(&by).expect("it is there");
+                    let wants = keeper.synced(self.now, lsn);
+                    self.fulfil(by, wants);
+                }
+            }
+            Event::Arrives { .. }
+            | Event::Proposed { .. }
+            | Event::Told { .. }
+            | Event::Synod { .. } => {}
+        }
+    }
+
+    fn fulfil(&mut self, by: NodeId, wants: Vec<Wants>) {
+        for want in wants {
+            match want {
+                Wants::Send(to, message) => {
+                    self.carry(by, to, Event::Synod { from: by, to, message });
+                }
+                Wants::Sync(lsn) => {
+                    let (takes, life) = (self.takes(self.slowest.1), self.keepers[&by].life());
+                    self.plan(takes, Event::SynodSynced { by, lsn, life });
+                }
+                Wants::Tell(to, outcome) => {
+                    self.carry(by, to, Event::Told { from: by, to, outcome });
+                }
+            }
+        }
+    }
+
+    fn judge(&mut self) {
+        let record = |id: &NodeId| self.processes[id].disk.durable;
+        let facts = Facts {
+            participants: self.config.participants.iter().map(record).collect(),
+            coordinator: record(&COORDINATOR),
+            answer: self.answer,
+        };
+        if self.breach.is_none()
+            && let Err(breach) = check(&facts)
+        {
+            self.say(|| format!("broken: {breach}"));
+            self.breach = Some(breach);
+        }
+    }
+
+    fn say(&mut self, line: impl Fn() -> String) {
+        self.hash = mix(self.hash, sim_kit::hash::hash_bytes(line().as_bytes()) ^ self.now.0);
+        self.lines.keep(self.now, line);
+    }
+}
+
+/// What a process is called.
+#[must_use]
+pub fn name(id: NodeId) -> String {
+    match id.0 {
+        0 => "coordinator".to_owned(),
+        number if number > 100 => format!("ensemble {}", number - 100),
+        number => format!("database {number}"),
+    }
+}
+
+const fn shown(outcome: Outcome) -> &'static str {
+    match outcome {
+        Outcome::Commit => "commit",
+        Outcome::Abort => "abort",
+    }
+}
+
+fn spoken(message: Message) -> String {
+    match message {
+        Message::Prepare => "prepare".to_owned(),
+        Message::Vote(true) => "yes".to_owned(),
+        Message::Vote(false) => "no".to_owned(),
+        Message::PreCommit => "all have voted yes".to_owned(),
+        Message::PreCommitted => "noted".to_owned(),
+        Message::Decision(outcome) => shown(outcome).to_owned(),
+        Message::Done => "done".to_owned(),
+        Message::Inquiry => "what has become of it?".to_owned(),
+        Message::Tells(stage) => match stage {
+            Stage::Working => "I have not voted".to_owned(),
+            Stage::Prepared => "I am in doubt, too".to_owned(),
+            Stage::PreCommitted => "all have voted yes".to_owned(),
+            Stage::Finished(outcome) => format!(
+                "it was {}ed",
+                match outcome {
+                    Outcome::Commit => "committ",
+                    Outcome::Abort => "abort",
+                }
+            ),
+        },
+    }
+}
+
+/// Longer than a message, a sync and the answer take together.
+const PATIENCE: Duration = Duration::from_millis(50);

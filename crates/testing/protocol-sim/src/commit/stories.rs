@@ -1,0 +1,78 @@
+//! The moments in which the protocols differ, with what happens then.
+
+use crate::commit::scene::{COORDINATOR, World, name};
+use atomic_commit::{Input, Outcome, Protocol, Stage};
+use base::NodeId;
+use sim_kit::Lines;
+use std::fmt::Write;
+use std::time::Duration;
+
+/// Tells what becomes of a transaction over three databases when its coordinator dies in the worst
+/// moment, and when the network is cut in the worst moment. Times are in milliseconds.
+#[must_use]
+pub fn tell(protocol: Protocol) -> String {
+    let mut text = String::new();
+    for (title, story) in [
+        ("The coordinator dies when all have voted yes", dies as fn(&mut World)),
+        ("The network is cut when the first one knows that all have voted yes", is_cut),
+    ] {
+        let mut world = World::new(protocol, 3, 1);
+        world.lines = Lines::last(LINES_MAX);
+        world.give(COORDINATOR, Input::Begin);
+        story(&mut world);
+        let end = summary(&world);
+        let lines = std::mem::take(&mut world.lines).into_kept().join("\n");
+        writeln!(text, "{title}:\n\n{lines}\n\n{end}\n").expect("memory never fails");
+    }
+    text
+}
+
+fn dies(world: &mut World) {
+    let all = world.participants().to_vec();
+    until(world, |world| all.iter().all(|id| world.stage(*id) == Some(Stage::Prepared)));
+    world.crash(COORDINATOR);
+    world.run(LATER);
+}
+
+/// The one who knows more is cut off from the others, with a minority of the ensemble. The
+/// coordinator dies, so that nobody can ask it.
+fn is_cut(world: &mut World) {
+    let all = world.participants().to_vec();
+    let knows = |world: &World, id: NodeId| {
+        matches!(world.stage(id), Some(Stage::PreCommitted | Stage::Finished(Outcome::Commit)))
+    };
+    until(world, |world| all.iter().any(|id| knows(world, *id)));
+    let ahead = all.iter().copied().filter(|id| knows(world, *id)).take(1);
+    let keeper = world.keepers().take(1);
+    let side: Vec<NodeId> = ahead.chain([COORDINATOR]).chain(keeper).collect();
+    world.crash(COORDINATOR);
+    world.cut(&side);
+    world.run(LATER);
+}
+
+/// Lets things happen until this holds.
+fn until(world: &mut World, holds: impl Fn(&World) -> bool) {
+    let end = world.now + LATER;
+    while !holds(world) && world.step(end) {}
+}
+
+fn summary(world: &World) -> String {
+    let state = |id: &NodeId| {
+        let state = match world.stage(*id) {
+            Some(Stage::Working) => "still works",
+            Some(Stage::Prepared | Stage::PreCommitted) => "is in doubt, and keeps its locks",
+            Some(Stage::Finished(Outcome::Commit)) => "has committed",
+            Some(Stage::Finished(Outcome::Abort)) => "has aborted",
+            None => "is down",
+        };
+        format!("{} {state}", name(*id))
+    };
+    let states: Vec<String> = world.participants().iter().map(state).collect();
+    let broken = world.breach.as_ref().map_or(String::new(), |breach| format!(" -- {breach}"));
+    format!("After {} ms: {}{broken}", LATER.as_millis(), states.join("; "))
+}
+
+/// Then everybody has had time to do something about it.
+const LATER: Duration = Duration::from_millis(300);
+/// More than any story has.
+const LINES_MAX: usize = 1_000;

@@ -1,0 +1,135 @@
+//! Checks what a member says of itself, in frames and by its engine, against its disk and the other
+//! members.
+
+use crate::engines::host::{Host, Scene};
+use crate::engines::judge::{Step, violated};
+use crate::engines::subject::{Claim, Subject};
+use base::{Machine, Zxid};
+use broadcast::{Input, LinkId, Output};
+use bytes::Bytes;
+
+impl<E: Machine<Input = Input, Output = Output>> Host<E> {
+    /// Checks a frame when it leaves: what it says about the disk must be durable by then.
+    pub(crate) fn judge_claims<S: Subject<Engine = E>>(
+        &mut self,
+        id: LinkId,
+        frame: &Bytes,
+        scene: &mut Scene<'_, S>,
+    ) -> Step {
+        let Some(channel) = self.links.get(&id).map(|link| link.channel) else { return Ok(()) };
+        for claim in scene.subject.claims(channel, frame) {
+            match claim {
+                Claim::Logged(at) => self.judge_logged(id, at)?,
+                Claim::Slots(index) => self.judge_slots(index)?,
+                Claim::Register(name, value) => self.judge_register(name, value)?,
+                Claim::Promised(period) => self.judge_promised(period, scene)?,
+                Claim::Installed(period) => self.judge_installed(id, period, scene)?,
+            }
+        }
+        Ok(())
+    }
+
+    /// What a member acknowledges must be on its disk, and it must acknowledge a period before any
+    /// entry of that period.
+    fn judge_logged(&mut self, id: LinkId, at: Zxid) -> Step {
+        let (last, _) = self.disk.durable.tip();
+        if last < at {
+            let evidence = format!("node {} acknowledges {at}, durable is {last}", self.node.0);
+            return violated("what is acknowledged is durable", evidence);
+        }
+        if self.links.get(&id).is_some_and(|link| !link.installed) {
+            let evidence = format!("node {} acknowledges {at} on {id:?}", self.node.0);
+            return violated("a period is acknowledged before its entries", evidence);
+        }
+        Ok(())
+    }
+
+    fn judge_slots(&self, index: u64) -> Step {
+        let durable = self.disk.durable.last_slot();
+        if durable >= index {
+            return Ok(());
+        }
+        let evidence = format!("node {} acknowledges {index}, durable is {durable}", self.node.0);
+        violated("what is acknowledged is durable", evidence)
+    }
+
+    fn judge_register(&self, name: &str, value: i64) -> Step {
+        let durable = self.disk.durable.registers.get(name).copied().unwrap_or(0);
+        if value <= durable {
+            return Ok(());
+        }
+        let evidence = format!("node {} says {value}, durable {name} is {durable}", self.node.0);
+        violated("what is promised is durable", evidence)
+    }
+
+    fn judge_promised<S: Subject<Engine = E>>(&self, period: i64, scene: &Scene<'_, S>) -> Step {
+        let registers = &self.disk.durable.registers;
+        match scene.subject.periods(registers) {
+            Some((promised, _)) if promised < period => {
+                let evidence = format!("node {} says {period}, durable is {promised}", self.node.0);
+                violated("what is promised is durable", evidence)
+            }
+            Some(_) | None => Ok(()),
+        }
+    }
+
+    /// Checks a member that says it has installed a period: its disk must have the initial history
+    /// of that period, and the period itself.
+    fn judge_installed<S: Subject<Engine = E>>(
+        &mut self,
+        id: LinkId,
+        period: i64,
+        scene: &Scene<'_, S>,
+    ) -> Step {
+        if let Some(link) = self.links.get_mut(&id) {
+            // The member sends the same message again when broadcast begins.
+            if std::mem::replace(&mut link.installed, true) {
+                return Ok(());
+            }
+        }
+        let registers = &self.disk.durable.registers;
+        if let Some((_, installed)) = scene.subject.periods(registers)
+            && installed < period
+        {
+            let evidence = format!("node {} says {period}, durable is {installed}", self.node.0);
+            return violated("an installed period is durable", evidence);
+        }
+        let Some(peer) = scene.peers.get(&id) else { return Ok(()) };
+        let initial = scene.judge.cut(scene.logs[*peer], Zxid((period << 32) - 1));
+        let (_, tip) = self.disk.durable.tip();
+        if scene.judge.begins_with(tip, initial) {
+            return Ok(());
+        }
+        let (has, should) = (scene.judge.describe(tip), scene.judge.describe(initial));
+        let evidence = format!("node {} holds {has}, the primary {should}", self.node.0);
+        violated("a member that installs a period has its initial history", evidence)
+    }
+
+    /// Checks what the engine shows of itself.
+    pub(crate) fn look<S: Subject<Engine = E>>(&mut self, scene: &mut Scene<'_, S>) -> Step {
+        let Some(engine) = &self.engine else { return Ok(()) };
+        if self.fuse == Some(0) {
+            return Ok(()); // the power goes off now: the engine is ahead of its disk
+        }
+        if let Some(in_force) = scene.subject.quorum_in_force(engine) {
+            scene.judge.fallback.observe(in_force);
+        }
+        let Some(seen) = scene.subject.observe(engine) else { return Ok(()) };
+        let node = self.node;
+        if seen.established {
+            scene.judge.leads(node, seen.current)?;
+        }
+        if seen.accepted < seen.current {
+            let evidence = format!("node {}: {seen:?}", node.0);
+            return violated("periods never go back, and are promised first", evidence);
+        }
+        let (logged, beginning) = (self.disk.live.tip().0, self.disk.live.purged.0);
+        // The log cannot be truncated to before its beginning. A member that has to do so waits for
+        // a whole state, and its log may differ until then.
+        if (beginning..logged).contains(&seen.logged) {
+            let evidence = format!("node {}: {seen:?}, its log ends at {logged}", node.0);
+            return violated("an engine knows its log", evidence);
+        }
+        Ok(())
+    }
+}

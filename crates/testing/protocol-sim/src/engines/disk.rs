@@ -1,0 +1,347 @@
+//! A member's disk: its journal and its snapshots.
+//!
+//! Invariant: `durable` is what remains after a crash in any case. `live` also has the records that
+//! no sync covers yet; a crash may keep some of them.
+
+use crate::engines::change::Members;
+use crate::engines::history::{Chain, State};
+use crate::engines::votes::Votes;
+use base::{Lsn, Rng, Zxid};
+use broadcast::{Base, Item, Log, Record, Slot};
+use replication::{InForce, in_force};
+use sim_kit::hash::hash_bytes;
+use std::collections::{BTreeMap, VecDeque};
+
+/// An entry of the log, with the history that ends with it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Logged {
+    pub(crate) at: Zxid,
+    pub(crate) item: Item,
+    pub(crate) chain: Chain,
+}
+
+/// The content of a journal after all its records were applied, and the snapshots.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Image {
+    /// The entries of the log, which has no gap.
+    pub(crate) entries: VecDeque<Logged>,
+    /// The last entry that was removed from the beginning of the log, and the history that ends
+    /// with it.
+    pub(crate) purged: (Zxid, Chain),
+    pub(crate) registers: BTreeMap<&'static str, i64>,
+    pub(crate) texts: BTreeMap<&'static str, String>,
+    /// The log of an engine that has one of its own, after the first of the bases.
+    pub(crate) slots: VecDeque<Slot>,
+    /// The base in force, and those whose state has yet to come.
+    pub(crate) bases: Vec<Base>,
+    /// What the slots come to, for an engine that votes for each of them by itself. Its entries are
+    /// the history to which its votes lead.
+    pub(crate) votes: Option<Votes>,
+    /// The snapshots, by the zxids in their names. A snapshot may hold a few later entries.
+    pub(crate) snapshots: Vec<(Zxid, State)>,
+}
+
+impl Image {
+    /// The last entry, and the history that ends with it.
+    pub(crate) fn tip(&self) -> (Zxid, Chain) {
+        self.entries.back().map_or(self.purged, |entry| (entry.at, entry.chain))
+    }
+
+    /// The last slot of the engine's own log.
+    pub(crate) fn last_slot(&self) -> u64 {
+        match &self.votes {
+            Some(votes) => votes.last(),
+            None => self.end().map_or(0, |(_, index)| index),
+        }
+    }
+
+    /// The end of an engine's own log: the period of the last slot, and its index.
+    pub(crate) fn end(&self) -> Option<(u64, u64)> {
+        let slot = self.slots.back().map(|slot| (slot.period, slot.index));
+        slot.or_else(|| self.in_force().map(|base| (base.period, base.index)))
+    }
+
+    /// Applies a record. Returns how many entries are as before.
+    pub(crate) fn apply(&mut self, record: &Record) -> usize {
+        if let (Record::Slot(slot), Some(_)) = (record, &self.votes) {
+            self.slots.push_back(slot.clone());
+            return self.vote(slot);
+        }
+        let same = self.entries.len();
+        self.change(record);
+        same
+    }
+
+    fn change(&mut self, record: &Record) {
+        match record {
+            Record::Entry { at, item } => {
+                let chain = self.tip().1.then(*at, hash_bytes(item));
+                self.entries.push_back(Logged { at: *at, item: item.clone(), chain });
+            }
+            // The log does not reach back there, so nothing changes, as on a real disk. The member
+            // needs a whole state.
+            Record::Truncate { to } if *to < self.purged.0 => {}
+            Record::Truncate { to } => {
+                while self.entries.back().is_some_and(|entry| entry.at > *to) {
+                    self.entries.pop_back();
+                }
+                self.snapshots.retain(|(at, state)| at.max(&state.last) <= to);
+            }
+            Record::Register { name, value } => {
+                self.registers.insert(name, *value);
+            }
+            Record::Text { name, text: Some(text) } => {
+                self.texts.insert(name, text.clone());
+            }
+            Record::Text { name, text: None } => {
+                self.texts.remove(name);
+            }
+            Record::Slot(slot) => {
+                for (at, item) in slot.entries() {
+                    let chain = self.tip().1.then(at, hash_bytes(item));
+                    self.entries.push_back(Logged { at, item: slot.body.slice_ref(item), chain });
+                }
+                self.slots.push_back(slot.clone());
+            }
+            Record::Cut { from } => {
+                while let Some(slot) = self.slots.pop_back_if(|slot| slot.index >= *from) {
+                    for _ in slot.entries() {
+                        self.entries.pop_back();
+                    }
+                }
+            }
+            Record::Base(base) | Record::Announced(base) => {
+                self.bases.push(base.clone());
+                self.rebase();
+            }
+        }
+    }
+
+    /// Replaces the log and the snapshots by a state from another member.
+    pub(crate) fn install(&mut self, at: Zxid, state: State, chain: Chain) {
+        let begins = self.bases.iter().filter(|base| base.at == at).max_by_key(|base| base.index);
+        let is_held = begins.is_some_and(|base| {
+            let is_it = |slot: &Slot| (slot.index, slot.period) == (base.index, base.period);
+            // If the old state has reached that base as well, its own slot is gone already.
+            self.in_force() == Some(base) || self.slots.iter().any(is_it)
+        });
+        // The slots behind that of the new base go on from it, if the log holds that one.
+        if !is_held {
+            self.slots.clear();
+            self.votes = self.votes.take().map(|_| Votes::default());
+        }
+        self.entries.clear();
+        self.purged = (at, chain);
+        self.snapshots = vec![(at, state)];
+        self.rebase();
+    }
+
+    fn in_force(&self) -> Option<&Base> {
+        let reached = self.snapshots.last().map_or(Zxid::ZERO, |(at, _)| *at);
+        self.bases.iter().filter(|base| base.at <= reached).max_by_key(|base| base.index)
+    }
+
+    /// The last base that the state reaches is in force. Slots up to it are not needed.
+    fn rebase(&mut self) {
+        let Some(index) = self.in_force().map(|base| base.index) else { return };
+        self.bases.retain(|base| base.index >= index);
+        while self.slots.pop_front_if(|slot| slot.index <= index).is_some() {}
+        if self.votes.is_some() {
+            let base = self.in_force().expect("it was found").clone();
+            self.begin_votes(&base);
+        }
+    }
+
+    /// The state at `at`: the newest snapshot up to there, and the log after it.
+    pub(crate) fn replay(&self, at: Zxid, is_work: impl Fn(&Item) -> bool) -> Option<State> {
+        let snapshot = self.snapshots.iter().rev().find(|(zxid, _)| *zxid <= at);
+        let (from, mut state) = match snapshot {
+            Some((zxid, state)) => (*zxid, *state),
+            None if self.purged.0 == Zxid::ZERO => (Zxid::ZERO, State::default()),
+            None => return None,
+        };
+        assert!(from >= self.purged.0, "the log goes back to every snapshot");
+        for entry in &self.entries {
+            if entry.at > from && entry.at > state.last && entry.at <= at {
+                state.apply(entry.at, &entry.item, is_work(&entry.item));
+            }
+        }
+        Some(state)
+    }
+
+    fn durable(&self) -> Durable {
+        Durable {
+            entries: self.entries.iter().map(|e| (e.at, e.item.clone())).collect(),
+            registers: self.registers.clone(),
+            texts: self.texts.clone(),
+            slots: self.slots.iter().cloned().collect(),
+            bases: self.bases.clone(),
+            snapshot: self.snapshots.last().copied(),
+            lost: false,
+            last_change: None,
+            listed: None,
+        }
+    }
+}
+
+/// What a member finds on its disk when it starts.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Durable {
+    /// The log, without a gap. It may begin before the snapshot.
+    pub entries: Vec<(Zxid, Item)>,
+    /// The numbers that the engine keeps.
+    pub registers: BTreeMap<&'static str, i64>,
+    /// The texts that the engine keeps.
+    pub texts: BTreeMap<&'static str, String>,
+    /// The log of an engine that has one of its own.
+    pub slots: Vec<Slot>,
+    /// The possible beginnings of that log. The last one that the state reaches is in force.
+    pub bases: Vec<Base>,
+    /// The newest snapshot.
+    pub snapshot: Option<(Zxid, State)>,
+    /// Whether the disk was wiped, so that the member has forgotten its promises.
+    pub lost: bool,
+    /// The last membership change in the state that a start recovers, with its zxid.
+    pub last_change: Option<(Zxid, Members)>,
+    /// The members in its configuration file, if they are not the first ones.
+    pub listed: Option<Members>,
+}
+
+impl Durable {
+    /// The journal as a server gives it to an engine, beside a state at `applied`.
+    #[must_use]
+    pub fn journal(&self, applied: Zxid) -> Log {
+        let InForce { base, slots, .. } = in_force(self.bases.clone(), self.slots.clone(), applied);
+        let registers = self.registers.iter().map(|(name, value)| ((*name).to_owned(), *value));
+        let is_lost = self.lost || self.registers.get("lost") == Some(&1);
+        Log { registers: registers.collect(), base, slots, applied, is_lost }
+    }
+
+    /// The zxid of the last entry.
+    #[must_use]
+    pub fn last(&self) -> Zxid {
+        let logged = self.entries.last().map_or(Zxid::ZERO, |(at, _)| *at);
+        logged.max(self.snapshot.map_or(Zxid::ZERO, |(at, _)| at))
+    }
+}
+
+/// A member's disk, and the sync that is under way.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Disk {
+    pub(crate) live: Image,
+    pub(crate) durable: Image,
+    /// Records that are not durable, in their order.
+    pub(crate) pending: VecDeque<(Lsn, Record)>,
+    /// The last record that the sync under way will make durable.
+    pub(crate) syncing: Option<Lsn>,
+    /// The last durable record, and the last one that was appended.
+    pub(crate) upto: Lsn,
+    pub(crate) appended: Lsn,
+    pub(crate) failed: bool,
+    pub(crate) fails_next: bool,
+    pub(crate) truncations: u64,
+    /// Whether the disk was wiped, and has not held a state since.
+    pub(crate) lost: bool,
+}
+
+impl Disk {
+    /// The engine votes for each slot by itself.
+    pub(crate) fn keep_votes(&mut self) {
+        (self.live.votes, self.durable.votes) = (Some(Votes::default()), Some(Votes::default()));
+    }
+
+    /// Appends a record. Returns how many entries of the log are as before.
+    pub(crate) fn append(&mut self, lsn: Lsn, record: Record) -> usize {
+        self.appended = lsn;
+        self.truncations +=
+            u64::from(matches!(record, Record::Truncate { .. } | Record::Cut { .. }));
+        let same = self.live.apply(&record);
+        self.pending.push_back((lsn, record));
+        same
+    }
+
+    /// Begins a sync if there are records for it and no other one is under way.
+    pub(crate) fn begin_sync(&mut self) -> bool {
+        if self.failed || self.syncing.is_some() || self.pending.is_empty() {
+            return false;
+        }
+        self.syncing = Some(self.appended);
+        true
+    }
+
+    /// Ends the sync. Returns the last durable record, or as an error the first one that is not.
+    pub(crate) fn end_sync(&mut self) -> Result<Lsn, Lsn> {
+        let upto = self.syncing.take().expect("a sync is under way");
+        if self.fails_next {
+            (self.failed, self.fails_next) = (true, false);
+            return Err(self.pending.front().map_or(upto, |(lsn, _)| *lsn));
+        }
+        while self.pending.front().is_some_and(|(lsn, _)| *lsn <= upto) {
+            let (_, record) = self.pending.pop_front().expect("the loop has seen the first record");
+            self.durable.apply(&record);
+        }
+        self.upto = upto;
+        Ok(upto)
+    }
+
+    /// Loses the records that are not durable, except for the first `kept` of them.
+    pub(crate) fn crash(&mut self, kept: usize) {
+        for (_, record) in self.pending.drain(..).take(kept) {
+            self.durable.apply(&record);
+        }
+        self.live = self.durable.clone();
+        (self.syncing, self.upto, self.appended) = (None, Lsn::ZERO, Lsn::ZERO);
+        (self.failed, self.fails_next) = (false, false);
+    }
+
+    /// Draws how many records that are not durable survive a crash: none, all, or some.
+    pub(crate) fn survivors(&self, rng: &mut Rng) -> usize {
+        match rng.below(3) {
+            0 => 0,
+            1 => self.pending.len(),
+            _ => rng.between(0, self.pending.len() as u64) as usize,
+        }
+    }
+
+    /// Loses everything but the texts, which a server keeps beside the operator's files. `votes`
+    /// says whether the member may have made promises, which are lost as well.
+    pub(crate) fn wipe(&mut self, votes: bool) {
+        let texts = std::mem::take(&mut self.durable.texts);
+        let by_slot = self.durable.votes.as_ref().map(|_| Votes::default());
+        let image = Image { texts, votes: by_slot, ..Image::default() };
+        *self = Disk { live: image.clone(), durable: image, lost: votes, ..Disk::default() };
+    }
+
+    pub(crate) fn recovered(&self) -> Durable {
+        Durable { lost: self.lost, ..self.durable.durable() }
+    }
+
+    /// Stores a snapshot of the member's own state. Removes snapshots beyond `kept`, and the log
+    /// before the oldest one that remains.
+    pub(crate) fn checkpoint(
+        &mut self,
+        state: State,
+        kept: usize,
+        decided: impl Fn(Chain) -> bool,
+    ) {
+        for image in [&mut self.live, &mut self.durable] {
+            image.snapshots.retain(|(at, _)| *at < state.last);
+            image.snapshots.push((state.last, state));
+            let surplus = image.snapshots.len().saturating_sub(kept);
+            // The log must never be truncated behind the oldest snapshot, so that one may hold
+            // decided entries only.
+            let Some((oldest, held)) = image.snapshots.get(surplus).copied() else { continue };
+            if surplus == 0 || held.last != oldest || !decided(held.chain) {
+                continue;
+            }
+            image.snapshots.drain(..surplus);
+            if image.votes.is_some() {
+                continue; // the log begins where the engine says
+            }
+            while image.entries.front().is_some_and(|entry| entry.at <= oldest) {
+                image.entries.pop_front();
+            }
+            image.purged = (oldest, held.chain);
+        }
+    }
+}

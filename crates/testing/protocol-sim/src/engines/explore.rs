@@ -1,0 +1,219 @@
+//! Tries every schedule of a small ensemble, up to bounds.
+//!
+//! From one initial state it tries all orders in which frames arrive, connections come up, syncs
+//! end, timers expire, members crash and restart, and entries are proposed. It does not go on from
+//! a state that it has seen before. The judge checks every step. Where nothing can happen any more,
+//! the ensemble must have converged.
+//!
+//! Some schedules are left out. Frames arrive whole and one by one. A connection comes up at both
+//! ends in one step. Time passes only when nothing else can happen, or for a timeout that the
+//! bounds allow. Only then is a connection to a closed port refused.
+//!
+//! There are so many states because members combine freely. With two proposals and a crash over Paxos
+//! each has at most some thousand states of its own, and most combinations come after the last fault.
+//! To leave out one order of two independent steps (sleep sets) saves a sixth of the steps there, and
+//! no state.
+//!
+//! Source: depth-first search with stored states (Holzmann, "The model checker SPIN", 1997).
+
+mod conn;
+mod fingerprint;
+mod logs;
+mod moves;
+mod small;
+
+use crate::engines::judge::Violation;
+use crate::engines::subject::{Setup, Subject};
+use moves::Move;
+use small::Small;
+use std::collections::BTreeSet;
+use std::fmt;
+use std::hash::Hash;
+
+/// The initial state of an exploration, and its limits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Bounds {
+    /// The number of voters.
+    pub members: u64,
+    /// Whether it begins with empty disks and no member running. Otherwise it begins with a leader
+    /// that all others follow.
+    pub cold: bool,
+    /// How many entries are proposed.
+    pub proposals: u32,
+    /// How often a member may crash, at any moment. It restarts when nothing else can happen any
+    /// more.
+    pub crashes: u32,
+    /// How often a member may restart, or be started, before that, at any moment.
+    pub restarts: u32,
+    /// How often a connection may break.
+    pub breaks: u32,
+    /// How often a timer may expire although something else could happen first.
+    pub timeouts: u32,
+    /// How often the timer of any member may expire first, as if the other members were paused:
+    /// their timers are late then.
+    pub stalls: u32,
+    /// The exploration gives up after so many states.
+    pub limit: u64,
+}
+
+impl Default for Bounds {
+    fn default() -> Bounds {
+        Bounds::SMALLEST
+    }
+}
+
+impl Bounds {
+    /// The explorations that `cargo xtask ci` runs for ZAB.
+    pub const GATE: [Bounds; 4] = [
+        Bounds::SMALLEST,
+        Bounds { crashes: 0, breaks: 1, ..Bounds::SMALLEST },
+        Bounds { crashes: 0, timeouts: 1, ..Bounds::SMALLEST },
+        Bounds { cold: true, proposals: 0, crashes: 0, ..Bounds::SMALLEST },
+    ];
+    /// The explorations that `cargo xtask ci` runs for Raft. A cold start of three members at any
+    /// moment has too many states, since each dials both others.
+    pub const GATE_RAFT: [Bounds; 4] = [
+        Bounds::SMALLEST,
+        Bounds { proposals: 2, crashes: 0, breaks: 1, ..Bounds::SMALLEST },
+        Bounds { members: 2, breaks: 1, ..Bounds::SMALLEST },
+        Bounds { members: 2, cold: true, proposals: 0, crashes: 0, ..Bounds::SMALLEST },
+    ];
+    /// The explorations of the gate over Paxos.
+    pub const GATE_PAXOS: [Bounds; 3] = [
+        Bounds::SMALLEST,
+        Bounds { members: 2, breaks: 1, ..Bounds::SMALLEST },
+        Bounds { members: 2, cold: true, proposals: 0, crashes: 0, ..Bounds::SMALLEST },
+    ];
+    const SMALLEST: Bounds = Bounds {
+        members: 3,
+        cold: false,
+        proposals: 1,
+        crashes: 1,
+        restarts: 0,
+        breaks: 0,
+        timeouts: 0,
+        stalls: 0,
+        limit: u64::MAX,
+    };
+}
+
+impl fmt::Display for Bounds {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Bounds { members, proposals, crashes, restarts, breaks, timeouts, stalls, .. } = self;
+        let from = if self.cold { "cold" } else { "established" };
+        write!(
+            f,
+            "{members} members, {from}, {proposals} proposals, {crashes} crashes, {restarts} early \
+             restarts, {breaks} breaks, {timeouts} timeouts, {stalls} stalls"
+        )
+    }
+}
+
+/// The result of an exploration.
+#[derive(Clone, Debug, Default)]
+pub struct Explored {
+    /// How many different states were seen.
+    pub states: u64,
+    /// How many steps between states were tried.
+    pub transitions: u64,
+    /// In how many states nothing could happen any more. The ensemble had converged in each of
+    /// them.
+    pub ends: u64,
+    /// The most steps in a row that led to new states.
+    pub depth: usize,
+    /// The most entries that were decided in one schedule.
+    pub decided: usize,
+    /// The most periods with an established leader in one schedule.
+    pub periods: u64,
+    /// Whether every schedule within the bounds was tried.
+    pub finished: bool,
+    /// The rule that was broken, if any, and the steps that lead there, with all inputs and
+    /// outputs.
+    pub violation: Option<(Violation, Vec<String>)>,
+}
+
+impl fmt::Display for Explored {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Explored { states, transitions, ends, depth, decided, periods, .. } = self;
+        write!(
+            f,
+            "{states} states, {transitions} transitions, {ends} ends that converged, depth \
+             {depth}, up to {decided} decided in {periods} periods; {}",
+            if self.finished { "finished" } else { "NOT finished" }
+        )
+    }
+}
+
+/// Tries all schedules within the bounds, for the subject that `build` makes.
+#[must_use]
+pub fn explore<S: Subject>(bounds: &Bounds, build: impl Fn(&Setup) -> S) -> Explored
+where
+    S::Engine: Clone + Hash,
+{
+    let voters = (1..=bounds.members).map(base::NodeId).collect();
+    let setup = Setup {
+        voters,
+        observers: Vec::new(),
+        groups: Vec::new(),
+        spares: Vec::new(),
+        changes: false,
+    };
+    let subject = build(&setup);
+    let mut explored = Explored::default();
+    match Small::begin(&subject, &setup, bounds) {
+        Ok(root) => search(&subject, root, bounds, &mut explored),
+        Err(violation) => explored.violation = Some((violation, Vec::new())),
+    }
+    explored
+}
+
+/// A state on the present path, and its moves. Those before `next` were tried.
+struct Fork<S: Subject> {
+    state: Small<S>,
+    moves: Vec<Move>,
+    next: usize,
+}
+
+fn search<S: Subject>(subject: &S, root: Small<S>, bounds: &Bounds, explored: &mut Explored)
+where
+    S::Engine: Clone + Hash,
+{
+    let mut seen = BTreeSet::from([root.fingerprint()]);
+    let fork = |state: Small<S>| state.moves(subject).map(|moves| Fork { state, moves, next: 0 });
+    let first = root.clone();
+    let mut way = vec![fork(root).expect("the initial state breaks no rule")];
+    while let Some(last) = way.last_mut() {
+        let Some(chosen) = last.moves.get(last.next).copied() else {
+            way.pop();
+            continue;
+        };
+        last.next += 1;
+        let mut state = last.state.clone();
+        explored.transitions += 1;
+        let stepped = state.step(subject, chosen);
+        if stepped.is_ok() && !seen.insert(state.fingerprint()) {
+            continue;
+        }
+        match stepped.and_then(|()| fork(state)) {
+            Ok(next) => {
+                explored.ends += u64::from(next.moves.is_empty());
+                explored.decided = explored.decided.max(next.state.judge.decided());
+                explored.periods = explored.periods.max(next.state.judge.periods());
+                way.push(next);
+                explored.depth = explored.depth.max(way.len() - 1);
+            }
+            Err(violation) => {
+                let moves: Vec<Move> = way.iter().map(|fork| fork.moves[fork.next - 1]).collect();
+                explored.states = seen.len() as u64;
+                explored.violation = Some((violation, first.retrace(subject, &moves)));
+                return;
+            }
+        }
+        if seen.len() as u64 >= bounds.limit {
+            explored.states = seen.len() as u64;
+            return;
+        }
+    }
+    explored.states = seen.len() as u64;
+    explored.finished = true;
+}

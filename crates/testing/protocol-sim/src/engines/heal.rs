@@ -1,0 +1,298 @@
+//! Checks liveness. In the last part of a run, the faults end for a core of members that is able to
+//! decide. All others stay as they are, and the core must decide.
+
+use crate::engines::events::{Event, World};
+use crate::engines::judge::{Step, violated};
+use crate::engines::options::Fault;
+use crate::engines::subject::Subject;
+use base::{Time, Zxid};
+use broadcast::View;
+use sim_kit::clock::UNIT;
+use sim_kit::partition::pairs;
+use std::time::Duration;
+
+/// The phase of a run, with what is needed to judge it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Phase {
+    Unsafe,
+    Healing { progress: Progress, core: Vec<usize>, probes: Vec<Probe> },
+    Quiet { until: Time, roles: u64, frames: u64, core: Vec<usize> },
+    Done,
+}
+
+/// How far the core is with the entries that were decided before the faults ended.
+///
+/// A member that no quorum needs can lag by any number of entries, and takes time in proportion to
+/// catch up. So the time limit starts anew whenever the slowest member applies more of this
+/// backlog. Later entries do not count, which keeps the limit finite.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Progress {
+    /// The last entry of the backlog.
+    backlog: Zxid,
+    /// How much of it all members have applied.
+    applied: Zxid,
+    /// When `applied` last grew, or the faults ended.
+    since: Time,
+}
+
+/// A write or a read that a member of the core must complete.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Probe {
+    member: usize,
+    reads: bool,
+    id: u64,
+    asked: Option<Time>,
+}
+
+impl<S: Subject> World<S> {
+    /// Ends all faults of the core, and cuts the other members off from it.
+    pub(crate) fn heal(&mut self) -> Step {
+        (0..self.members.len()).try_for_each(|member| self.return_address(member))?;
+        let core = self.choose_core();
+        let probe = |member, reads| Probe { member, reads, id: 0, asked: None };
+        let probes = core.iter().flat_map(|m| [probe(*m, false), probe(*m, true)]).collect();
+        let backlog = self.judge.zxid_of(self.judge.frontier());
+        let progress = Progress { backlog, applied: Zxid::ZERO, since: self.now };
+        self.phase = Phase::Healing { progress, core: core.clone(), probes };
+        self.note(0, &format!("heals {core:?}"));
+        self.net.unblock_all();
+        for member in 0..self.members.len() {
+            if core.contains(&member) {
+                self.mend_member(member)?;
+            } else {
+                self.freeze(member)?;
+            }
+        }
+        let is_core = |member: usize| core.contains(&member);
+        let between: Vec<_> =
+            pairs(self.members.len()).filter(|(a, b)| is_core(*a) != is_core(*b)).collect();
+        self.net.block(&between);
+        self.net.reflow_all(self.now);
+        self.plan_net();
+        self.schedule(self.unit / 5, Event::Poll);
+        Ok(())
+    }
+
+    fn choose_core(&mut self) -> Vec<usize> {
+        let mut core: Vec<usize> = (0..self.members.len()).collect();
+        if !self.options.core_only {
+            return core;
+        }
+        let setup = &self.options.setup;
+        let voters = if setup.changes { self.members.len() } else { setup.voters.len() } as u64;
+        let size = self.rng.between(voters / 2 + 1, voters);
+        for _ in size..voters {
+            let out = self.rng.below(voters) as usize;
+            let node = self.members[out].host.node;
+            let abstains = |member: usize| {
+                self.subject.abstains(&self.members[member].host.disk.durable.registers)
+            };
+            let rest = |member: usize| member != out && core.contains(&member) && !abstains(member);
+            if self.subject.is_replaceable(node) && self.judge.can_elect(rest) {
+                core.retain(|member| *member != out);
+            }
+        }
+        core
+    }
+
+    fn mend_member(&mut self, index: usize) -> Step {
+        let member = &mut self.members[index];
+        (member.disk_factor, member.sync_trap, member.crash_loop) = (1, None, 0);
+        (member.host.disk.fails_next, member.store_fails, member.host.fuse) = (false, false, None);
+        let rate = self.rng.between(UNIT - UNIT / 20, UNIT + UNIT / 20);
+        self.set_rate(index, rate);
+        self.resume(index)?;
+        let is_edited = self.update_file(index);
+        let host = &self.members[index].host;
+        if host.silent || is_edited && host.engine.is_some() {
+            return self.crash(index);
+        }
+        if host.engine.is_none() {
+            self.schedule(Duration::ZERO, Event::Start { member: index });
+        }
+        Ok(())
+    }
+
+    /// Stops a member outside of the core, pauses it, or lets it run alone, until the end.
+    fn freeze(&mut self, index: usize) -> Step {
+        match self.rng.below(3) {
+            0 => {
+                self.crash(index)?;
+                self.members[index].frozen = true;
+            }
+            1 => {
+                let member = &mut self.members[index];
+                (member.frozen, member.paused) = (true, true);
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// Checks whether the core has converged, and sends it the requests that it must answer.
+    pub(crate) fn poll(&mut self) -> Step {
+        let phase = std::mem::replace(&mut self.phase, Phase::Done);
+        match phase {
+            Phase::Unsafe | Phase::Done => Ok(()),
+            Phase::Healing { progress, core, probes } => self.poll_healing(progress, core, probes),
+            Phase::Quiet { until, roles, frames, core } => {
+                self.judge_quiet(until, roles, frames, core)
+            }
+        }
+    }
+
+    fn poll_healing(
+        &mut self,
+        mut progress: Progress,
+        core: Vec<usize>,
+        mut probes: Vec<Probe>,
+    ) -> Step {
+        self.phase = Phase::Healing { progress, core: core.clone(), probes: Vec::new() };
+        let leads = |view: Option<View>| matches!(view, Some(View::Primary { .. }));
+        // An entry from before may still change the members, so only present ones are asked.
+        let serving: Vec<usize> =
+            core.iter().copied().filter(|member| self.judge.is_member(*member)).collect();
+        let established = serving.iter().any(|member| leads(self.members[*member].host.view));
+        if established {
+            probes.retain(|probe| !self.decided_ids.contains(&probe.id));
+            for probe in probes.iter_mut().filter(|probe| serving.contains(&probe.member)) {
+                if probe.asked.is_none_or(|asked| self.now >= asked + self.unit * 2) {
+                    probe.id = self.next_id;
+                    probe.asked = Some(self.now);
+                    self.ask(*probe)?;
+                }
+            }
+        }
+        let frontier = self.judge.frontier();
+        // A replica that has missed a change of leader has not converged: it must still move.
+        let is_primary = |node| {
+            !self.subject.names_primary()
+                || self.members.iter().any(|m| m.host.node == node && leads(m.host.view))
+        };
+        let agrees = |member: &usize| {
+            let host = &self.members[*member].host;
+            let follows =
+                matches!(host.view, Some(View::Replica { primary }) if is_primary(primary));
+            host.state.chain == frontier && (follows || leads(host.view))
+        };
+        let slowest = serving.iter().map(|member| self.members[*member].host.state.last).min();
+        let applied = slowest.unwrap_or(Zxid::ZERO).min(progress.backlog);
+        if applied > progress.applied {
+            (progress.applied, progress.since) = (applied, self.now);
+        }
+        let took = self.now.since(progress.since);
+        let is_asked = |probe: &Probe| serving.contains(&probe.member);
+        let is_done = established && !probes.iter().any(is_asked) && serving.iter().all(agrees);
+        if is_done && !self.awaits_hand_over(&serving) {
+            let allowed = self.subject.settles_within().as_nanos().max(1);
+            self.counts.slowest.0 = (took.as_nanos() * 1000 / allowed) as u64;
+            self.note(0, &format!("has converged in {took:?}"));
+            self.begin_quiet(serving);
+            return Ok(());
+        }
+        if took > self.subject.settles_within() {
+            return violated("a healed core works", self.describe_core(&core, &probes));
+        }
+        self.phase = Phase::Healing { progress, core, probes };
+        self.schedule(self.unit / 5, Event::Poll);
+        Ok(())
+    }
+
+    /// Whether one of these members is a voter with a higher priority than their primary, and can
+    /// be elected. It must take over, so that change of leader is a part of converging.
+    pub(crate) fn awaits_hand_over(&self, members: &[usize]) -> bool {
+        let hosts = || members.iter().map(|member| &self.members[*member].host);
+        let primary = hosts().find(|host| matches!(host.view, Some(View::Primary { .. })));
+        let Some(primary) = primary else { return false };
+        let is_preferred = |member: &usize| {
+            let node = self.members[*member].host.node;
+            self.subject.priority(node) > self.subject.priority(primary.node)
+                && self.judge.members().voters.contains(&node)
+                && self.judge.has_vote(*member)
+        };
+        let votes = |member: usize| members.contains(&member);
+        members.iter().any(is_preferred) && self.judge.can_elect_now(votes)
+    }
+
+    fn ask(&mut self, probe: Probe) -> Step {
+        self.next_id += 1;
+        if probe.reads {
+            self.read(probe.member, probe.id)
+        } else {
+            self.want(probe.member, &[probe.id])
+        }
+    }
+
+    fn describe_core(&self, core: &[usize], probes: &[Probe]) -> String {
+        let decided = self.judge.describe(self.judge.frontier());
+        let mut text = format!("decided {decided}, not yet done: {probes:?}");
+        for index in core {
+            let member = &self.members[*index];
+            let (host, view) = (&member.host, member.host.view);
+            text += &format!(
+                "; node {} {view:?} applied {} logged {}",
+                host.node.0,
+                host.state.last,
+                host.disk.live.tip().0
+            );
+        }
+        text
+    }
+
+    fn begin_quiet(&mut self, core: Vec<usize>) {
+        self.take_withdrawals();
+        let until = self.now + self.unit * QUIET_UNITS;
+        let (roles, frames) = (self.roles(&core), self.frames(&core));
+        self.phase = Phase::Quiet { until, roles, frames, core };
+        self.schedule(self.unit * QUIET_UNITS, Event::Poll);
+    }
+
+    fn take_withdrawals(&mut self) -> bool {
+        let engines = self.members.iter_mut().filter_map(|member| member.host.engine.as_mut());
+        engines.map(S::has_withdrawn).filter(|has| *has).count() > 0
+    }
+
+    /// How often these members became primary or replica. Members that were removed or are cut off
+    /// still may.
+    fn roles(&self, core: &[usize]) -> u64 {
+        core.iter().map(|member| self.members[*member].host.roles).sum()
+    }
+
+    fn frames(&self, core: &[usize]) -> u64 {
+        core.iter().map(|member| self.members[*member].host.frames).sum()
+    }
+
+    fn judge_quiet(&mut self, until: Time, roles: u64, frames: u64, core: Vec<usize>) -> Step {
+        assert!(self.now >= until, "the quiet time is judged when it is over");
+        // A member weighs its stalls for some seconds, so it may still withdraw for those from before
+        // the faults ended. The ensemble must then converge again, and be quiet the second time.
+        let was_slow =
+            [Fault::SlowDisk, Fault::Pause].iter().any(|it| self.counts.faults.contains_key(it));
+        if self.take_withdrawals()
+            && was_slow
+            && !std::mem::replace(&mut self.has_healed_again, true)
+        {
+            let backlog = self.judge.zxid_of(self.judge.frontier());
+            let progress = Progress { backlog, applied: Zxid::ZERO, since: self.now };
+            return self.poll_healing(progress, core, Vec::new());
+        }
+        // Members that are cut off may go on to look for the others, so only the core has to be
+        // quiet.
+        let sent = self.frames(&core) - frames;
+        let members = core.len() as u64;
+        let allowed = u64::from(QUIET_UNITS) * self.subject.frames_per_unit(members) * members;
+        if sent > allowed {
+            let evidence = format!("{sent} frames among {} members, allowed {allowed}", core.len());
+            return violated("a quiet ensemble is quiet", evidence);
+        }
+        let news = self.roles(&core) - roles;
+        if news > 0 {
+            let evidence = format!("new primaries and replicas: {news}");
+            return violated("no leader is elected without a fault", evidence);
+        }
+        Ok(())
+    }
+}
+
+/// How long the core must be quiet, in units of [`Subject::patience`].
+const QUIET_UNITS: u32 = 10;

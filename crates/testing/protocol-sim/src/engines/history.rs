@@ -1,0 +1,87 @@
+//! Histories as chains of hashes: equal chains are equal sequences of entries.
+
+use base::Zxid;
+use bytes::Bytes;
+use sim_kit::hash::{hash_bytes, mix};
+
+/// A hash that names a whole history: an entry together with all before it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Chain(pub u64);
+
+impl Chain {
+    /// The empty history.
+    pub(crate) const ROOT: Chain = Chain(0);
+
+    /// This history with one more entry.
+    pub(crate) fn then(self, at: Zxid, item: u64) -> Chain {
+        Chain(mix(mix(self.0, at.0 as u64), item))
+    }
+}
+
+/// The state machine. It only remembers the history that it has applied.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub struct State {
+    /// The zxid of the last entry.
+    pub last: Zxid,
+    /// The number of entries.
+    pub count: u64,
+    /// The history of all entries.
+    pub chain: Chain,
+    /// The last entry that the service has proposed. Entries of the engine itself do not count.
+    pub work: Zxid,
+}
+
+impl State {
+    /// Applies one more entry.
+    pub fn apply(&mut self, at: Zxid, item: &Bytes, is_work: bool) {
+        self.last = at;
+        self.count += 1;
+        self.chain = self.chain.then(at, hash_bytes(item));
+        if is_work {
+            self.work = at;
+        }
+    }
+
+    /// The state as it is sent to another member. It is long enough to arrive in pieces, and its
+    /// end can be recognised.
+    #[must_use]
+    pub fn encode(&self) -> Bytes {
+        let filler = (self.count % 97) * 3;
+        let words =
+            [MAGIC, filler, self.last.0 as u64, self.count, self.chain.0, self.work.0 as u64];
+        let mut bytes: Vec<u8> = words.iter().flat_map(|word| word.to_be_bytes()).collect();
+        bytes.resize(bytes.len() + filler as usize, 0xa5);
+        bytes.extend_from_slice(&END.to_be_bytes());
+        Bytes::from(bytes)
+    }
+
+    /// The state at the beginning of these bytes, and its length; `Ok(None)` if it is not complete
+    /// yet.
+    pub fn decode(bytes: &[u8]) -> Result<Option<(State, usize)>, &'static str> {
+        let word = |at: usize| {
+            let eight = bytes.get(at * 8..at * 8 + 8)?;
+            Some(u64::from_be_bytes(eight.try_into().ok()?))
+        };
+        if word(0).is_some_and(|magic| magic != MAGIC) {
+            return Err("the bytes are no state");
+        }
+        let Some(filler) = word(1) else { return Ok(None) };
+        let end = WORDS * 8 + filler as usize;
+        let Some(last) = bytes.get(end..end + 8) else { return Ok(None) };
+        if last != END.to_be_bytes() {
+            return Err("the state does not end as it should");
+        }
+        let at = |index: usize| word(index).expect("the bytes reach to the end of the state");
+        let state = State {
+            last: Zxid(at(2) as i64),
+            count: at(3),
+            chain: Chain(at(4)),
+            work: Zxid(at(5) as i64),
+        };
+        Ok(Some((state, end + 8)))
+    }
+}
+
+const MAGIC: u64 = 0x5374_6174_6521_0a01;
+const END: u64 = 0x5468_6545_6e64_2e0a;
+const WORDS: usize = 6;

@@ -1,0 +1,463 @@
+//! A member's host: performs the engine's outputs, and holds back those whose gate is closed.
+//!
+//! It gives the guarantees of a real host. Frames keep their order on a link, the service gets its
+//! outputs in one order, and nothing leaves before its gate opens, which is when the records that
+//! it relies on are durable. When a frame leaves, the judge compares what it claims with the disk.
+//! Work for the network and the disk is returned as effects.
+
+use crate::engines::disk::{Disk, Durable};
+use crate::engines::history::State;
+use crate::engines::judge::{Judge, Step, violated};
+use crate::engines::operator::Tampering;
+use crate::engines::service::{Notice, Service};
+use crate::engines::subject::Subject;
+use crate::engines::transfer::Fetch;
+use base::{Lsn, Machine, NodeId, Rng, Time, Zxid};
+use broadcast::{Addresses, Channel, Input, LinkId, Order, Output, Record, View};
+use bytes::Bytes;
+use std::collections::{BTreeMap, VecDeque};
+
+/// What a host asks of the simulated network and disk.
+#[derive(Clone, Debug)]
+pub(crate) enum Effect {
+    Send {
+        link: LinkId,
+        bytes: Bytes,
+    },
+    Finish {
+        link: LinkId,
+    },
+    Dial {
+        link: LinkId,
+        channel: Channel,
+        addresses: Addresses,
+    },
+    Listen {
+        channel: Channel,
+        addresses: Addresses,
+    },
+    Unlisten {
+        channel: Channel,
+    },
+    /// Rebuild the state from the disk.
+    Reset,
+    /// Write a state that came over this link.
+    Store {
+        link: LinkId,
+    },
+    ReadLog {
+        link: LinkId,
+        from: Zxid,
+    },
+    /// Cut the power, between two outputs.
+    Crash,
+    /// The engine returned `Fatal`.
+    Ended {
+        reason: String,
+    },
+}
+
+/// Something that waits to leave on a link. All of these leave in order.
+#[derive(Clone, Debug)]
+pub(crate) enum Held {
+    Frame { bytes: Bytes, after: Lsn },
+    State,
+    Finish,
+}
+
+/// One end of a connection.
+#[derive(Clone, Debug)]
+pub(crate) struct Link {
+    pub(crate) channel: Channel,
+    pub(crate) held: VecDeque<Held>,
+    pub(crate) fetch: Option<Fetch>,
+    /// Whether the member has said on this link that it has installed a period.
+    pub(crate) installed: bool,
+    /// Why the link is down. The engine learns it only once the state that came over the link is
+    /// stored.
+    pub(crate) down: Option<String>,
+}
+
+impl Link {
+    pub(crate) fn new(channel: Channel) -> Link {
+        Link { channel, held: VecDeque::new(), fetch: None, installed: false, down: None }
+    }
+}
+
+/// The parts of the world that a host needs for one step.
+pub(crate) struct Scene<'a, S> {
+    pub(crate) subject: &'a S,
+    pub(crate) judge: &'a mut Judge,
+    pub(crate) effects: &'a mut Vec<Effect>,
+    /// The member at the other end of each link of this host, and the end of each member's log.
+    pub(crate) peers: &'a BTreeMap<LinkId, usize>,
+    pub(crate) logs: &'a [crate::engines::history::Chain],
+    pub(crate) notices: &'a mut Vec<Notice>,
+    /// The lines of the trace, if one is written.
+    pub(crate) lines: Option<&'a mut Vec<String>>,
+}
+
+/// A member: its engine, service, disk and links.
+#[derive(Clone, Debug)]
+pub(crate) struct Host<E> {
+    pub(crate) node: NodeId,
+    pub(crate) index: usize,
+    pub(crate) engine: Option<E>,
+    /// How often the member was started.
+    pub(crate) run: u32,
+    pub(crate) disk: Disk,
+    pub(crate) tampering: Tampering,
+    pub(crate) state: State,
+    pub(crate) view: Option<View>,
+    pub(crate) links: BTreeMap<LinkId, Link>,
+    pub(crate) service: Service,
+    pub(crate) silent: bool,
+    /// Whether the engine is just learning that its disk has failed.
+    is_failing: bool,
+    /// The power goes off after this many more outputs.
+    pub(crate) fuse: Option<u32>,
+    pub(crate) inputs: VecDeque<Input>,
+    out: Vec<Output>,
+    pub(crate) frames: u64,
+    /// How often the member has become primary or replica.
+    pub(crate) roles: u64,
+    pub(crate) transfers: u64,
+    pub(crate) resets: u64,
+}
+
+impl<E: Machine<Input = Input, Output = Output>> Host<E> {
+    pub(crate) fn new(node: NodeId, index: usize) -> Host<E> {
+        Host {
+            node,
+            index,
+            engine: None,
+            run: 0,
+            disk: Disk::default(),
+            tampering: Tampering::default(),
+            state: State::default(),
+            view: None,
+            links: BTreeMap::new(),
+            service: Service::new(usize::MAX),
+            silent: false,
+            is_failing: false,
+            fuse: None,
+            inputs: VecDeque::new(),
+            out: Vec::new(),
+            frames: 0,
+            roles: 0,
+            transfers: 0,
+            resets: 0,
+        }
+    }
+
+    /// Starts the engine with what is durable on the member's disk.
+    pub(crate) fn recover<S>(&mut self, now: Time, rng: &mut Rng, scene: &mut Scene<'_, S>) -> Step
+    where
+        S: Subject<Engine = E>,
+    {
+        assert!(self.engine.is_none(), "a member runs once at a time");
+        self.run += 1;
+        let durable = Durable { listed: self.tampering.listed.clone(), ..self.disk.recovered() };
+        let until = scene.subject.replayed(&durable);
+        let work = |item: &Bytes| scene.subject.contents(item).is_some();
+        self.state = self
+            .disk
+            .durable
+            .replay(until, work)
+            .expect("the log reaches back to the newest snapshot");
+        let mut out = std::mem::take(&mut self.out);
+        let durable = Durable { last_change: scene.judge.last_change(self.state.chain), ..durable };
+        let engine = scene.subject.recover(self.node, &durable, now, rng, &mut out);
+        self.engine = Some(engine);
+        self.perform(out, scene)?;
+        self.settle(now, scene)
+    }
+
+    /// Ends the process. What was not durable is lost, except for the first `kept` records.
+    pub(crate) fn crash(&mut self, kept: usize) {
+        self.disk.crash(kept);
+        self.engine = None;
+        self.view = None;
+        self.links.clear();
+        self.service = Service::new(self.service.window);
+        self.silent = false;
+        self.fuse = None;
+        self.inputs.clear();
+        self.out.clear();
+    }
+
+    /// Gives one input to the engine, and performs everything that follows from it.
+    pub(crate) fn handle<S>(&mut self, now: Time, input: Input, scene: &mut Scene<'_, S>) -> Step
+    where
+        S: Subject<Engine = E>,
+    {
+        self.step(now, input, scene)?;
+        self.settle(now, scene)
+    }
+
+    /// Performs all work that needs no further event: the service's outputs, and the inputs that
+    /// they cause.
+    pub(crate) fn settle<S>(&mut self, now: Time, scene: &mut Scene<'_, S>) -> Step
+    where
+        S: Subject<Engine = E>,
+    {
+        loop {
+            self.serve(scene)?;
+            let Some(input) = self.inputs.pop_front() else { break };
+            self.step(now, input, scene)?;
+        }
+        self.look(scene)
+    }
+
+    fn step<S: Subject<Engine = E>>(
+        &mut self,
+        now: Time,
+        input: Input,
+        scene: &mut Scene<'_, S>,
+    ) -> Step {
+        if let Some(lines) = &mut scene.lines {
+            lines.push(format!("<- {}", show_input(&input)));
+        }
+        self.is_failing = matches!(input, Input::DiskFailed { .. });
+        self.silent |= self.is_failing;
+        let Some(engine) = &mut self.engine else { return Ok(()) };
+        let mut out = std::mem::take(&mut self.out);
+        engine.handle(now, input, &mut out);
+        self.perform(out, scene)
+    }
+
+    fn perform<S: Subject<Engine = E>>(
+        &mut self,
+        mut out: Vec<Output>,
+        scene: &mut Scene<'_, S>,
+    ) -> Step {
+        for output in out.drain(..) {
+            if let Some(lines) = &mut scene.lines {
+                lines.push(format!("-> {}", show_output(scene.subject, &self.links, &output)));
+            }
+            if let Some(left) = &mut self.fuse {
+                if *left == 0 {
+                    scene.effects.push(Effect::Crash);
+                    return Ok(());
+                }
+                *left -= 1;
+            }
+            self.command(output, scene)?;
+        }
+        self.out = out;
+        Ok(())
+    }
+
+    fn command<S: Subject<Engine = E>>(
+        &mut self,
+        output: Output,
+        scene: &mut Scene<'_, S>,
+    ) -> Step {
+        match output {
+            Output::Persist { lsn, record } => return self.persist(lsn, record, scene),
+            Output::Send { link, frame, after } => {
+                if self.silent && !(S::SAYS_FAREWELL && self.is_failing) {
+                    let what = format!("node {} sends after its disk has failed", self.node.0);
+                    return violated("a member with a failed disk is silent", what);
+                }
+                self.frames += 1;
+                return self.hold(link, Held::Frame { bytes: frame, after }, scene);
+            }
+            Output::SendSnapshot { link } => {
+                // The state must have every delivered entry whose gate is open.
+                self.serve(scene)?;
+                return self.hold(link, Held::State, scene);
+            }
+            Output::Close { link } => {
+                self.cancel(link);
+                return self.hold(link, Held::Finish, scene);
+            }
+            Output::Listen { channel, addresses } => {
+                scene.effects.push(Effect::Listen { channel, addresses });
+            }
+            Output::Unlisten { channel } => scene.effects.push(Effect::Unlisten { channel }),
+            Output::Dial { link, channel, addresses } => {
+                let old = self.links.insert(link, Link::new(channel));
+                if old.is_some() || link.0 >> 63 == 1 {
+                    let evidence = format!("node {} dials {link:?} again", self.node.0);
+                    return violated("a link's number is used once", evidence);
+                }
+                scene.effects.push(Effect::Dial { link, channel, addresses });
+            }
+            Output::FetchSnapshot { link, at, rest } => return self.fetch(link, at, rest, scene),
+            Output::ReadLog { link, from } => scene.effects.push(Effect::ReadLog { link, from }),
+            Output::Fatal { reason } => scene.effects.push(Effect::Ended { reason }),
+            Output::HeartbeatDue { link } => self.heartbeat(link, scene),
+            Output::Trace(_) => {}
+            Output::Deliver { .. }
+            | Output::View(_)
+            | Output::Outcome { .. }
+            | Output::ReadReady { .. }
+            | Output::Forwarded { .. }
+            | Output::Answered { .. }
+            | Output::HeartbeatHeard { .. }
+            | Output::ResetTo { .. } => self.service.queue(output, self.disk.appended, S::ORDER),
+        }
+        Ok(())
+    }
+
+    fn persist<S: Subject<Engine = E>>(
+        &mut self,
+        lsn: Lsn,
+        record: Record,
+        scene: &mut Scene<'_, S>,
+    ) -> Step {
+        if self.silent {
+            let evidence = format!("node {} persists after its disk has failed", self.node.0);
+            return violated("a member with a failed disk is silent", evidence);
+        }
+        if lsn <= self.disk.appended {
+            let evidence = format!("node {}: {lsn:?} after {:?}", self.node.0, self.disk.appended);
+            return violated("an lsn is never used twice", evidence);
+        }
+        let mut chain = self.disk.live.tip().1;
+        for (at, item) in record.entries() {
+            if self.links.values().any(|link| link.fetch.is_some()) {
+                let evidence = format!("node {}: {at} while a state is fetched", self.node.0);
+                return violated("nothing is logged while a state is fetched", evidence);
+            }
+            chain = scene.judge.entered(self.node, chain, at, item)?;
+            if let Some(members) = scene.subject.change(&Bytes::copy_from_slice(item)) {
+                scene.judge.changes(chain, &members);
+            }
+        }
+        let slot = match &record {
+            Record::Slot(slot) => Some((slot.period, slot.index)),
+            Record::Entry { .. }
+            | Record::Truncate { .. }
+            | Record::Register { .. }
+            | Record::Text { .. }
+            | Record::Cut { .. }
+            | Record::Announced(_)
+            | Record::Base(_) => None,
+        };
+        let same = self.disk.append(lsn, record);
+        match slot {
+            Some(_) if S::VOTES_BY_SLOT => self.judge_votes(same, scene),
+            Some(slot) if S::RANKED_BY_LOG || S::ORDER == Order::Requests => {
+                scene.judge.slot(self.node, slot, self.disk.live.tip().1)
+            }
+            Some(_) | None => Ok(()),
+        }
+    }
+
+    /// Shows the judge the entries to which votes lead, but for the first ones, which it knows.
+    fn judge_votes<S: Subject<Engine = E>>(&self, known: usize, scene: &mut Scene<'_, S>) -> Step {
+        let log = &self.disk.live;
+        let mut before = match known.checked_sub(1) {
+            Some(last) => log.entries[last].chain,
+            None => log.purged.1,
+        };
+        for entry in log.entries.range(known..) {
+            before = scene.judge.entered(self.node, before, entry.at, &entry.item)?;
+            if let Some(members) = scene.subject.change(&entry.item) {
+                scene.judge.changes(before, &members);
+            }
+        }
+        Ok(())
+    }
+
+    fn hold<S: Subject<Engine = E>>(
+        &mut self,
+        id: LinkId,
+        what: Held,
+        scene: &mut Scene<'_, S>,
+    ) -> Step {
+        // A frame for a link that is down is lost. The engine will learn that the link is down.
+        let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
+        link.held.push_back(what);
+        if link.held.len() == 1 { self.release(id, scene) } else { Ok(()) }
+    }
+
+    /// Sends what waits on a link, up to the first frame whose gate is closed.
+    pub(crate) fn release<S: Subject<Engine = E>>(
+        &mut self,
+        id: LinkId,
+        scene: &mut Scene<'_, S>,
+    ) -> Step {
+        loop {
+            let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
+            let upto = self.disk.upto;
+            let open = |held: &Held| !matches!(held, Held::Frame { after, .. } if *after > upto);
+            if !link.held.front().is_some_and(open) {
+                return Ok(());
+            }
+            match link.held.pop_front().expect("the first item was seen above") {
+                Held::Frame { bytes, .. } => {
+                    self.judge_claims(id, &bytes, scene)?;
+                    scene.effects.push(Effect::Send { link: id, bytes });
+                }
+                Held::State => {
+                    self.transfers += 1;
+                    scene.effects.push(Effect::Send { link: id, bytes: self.state.encode() });
+                }
+                Held::Finish => {
+                    self.links.remove(&id);
+                    scene.effects.push(Effect::Finish { link: id });
+                }
+            }
+        }
+    }
+
+    /// Ends a sync, after which everything up to `upto` is durable, and opens the gates that have
+    /// waited for it.
+    pub(crate) fn durable<S>(&mut self, now: Time, upto: Lsn, scene: &mut Scene<'_, S>) -> Step
+    where
+        S: Subject<Engine = E>,
+    {
+        self.declare(scene)?;
+        let ids: Vec<LinkId> =
+            self.links.iter().filter(|(_, l)| !l.held.is_empty()).map(|(id, _)| *id).collect();
+        for id in ids {
+            self.release(id, scene)?;
+        }
+        self.handle(now, Input::Durable { upto }, scene)
+    }
+}
+
+fn show_input(input: &Input) -> String {
+    match input {
+        Input::Received { link, bytes } => format!("Received {link:?} [{}]", bytes.len()),
+        Input::TimerExpired
+        | Input::Proposed(_)
+        | Input::ReadRequested { .. }
+        | Input::Forward { .. }
+        | Input::Answer { .. }
+        | Input::Heartbeat { .. }
+        | Input::LinkUp { .. }
+        | Input::LinkDown { .. }
+        | Input::ListenFailed { .. }
+        | Input::TransferRequested { .. }
+        | Input::Checkpointed { .. }
+        | Input::Durable { .. }
+        | Input::DiskFailed { .. }
+        | Input::SnapshotReceived { .. }
+        | Input::SnapshotInstalled { .. }
+        | Input::SnapshotRefused { .. }
+        | Input::ResetDone { .. }
+        | Input::ResetFailed { .. }
+        | Input::LogRead { .. } => {
+            let mut text = format!("{input:?}");
+            text.truncate(text.floor_char_boundary(LINE_MAX));
+            text
+        }
+    }
+}
+
+fn show_output<S: Subject>(subject: &S, links: &BTreeMap<LinkId, Link>, output: &Output) -> String {
+    let Output::Send { link, frame, after } = output else {
+        let mut text = format!("{output:?}");
+        text.truncate(text.floor_char_boundary(LINE_MAX));
+        return text;
+    };
+    let channel = links.get(link).map_or(Channel(0), |link| link.channel);
+    format!("Send {link:?} [{}] {after:?} {}", frame.len(), subject.show(channel, frame))
+}
+
+/// The longest line of a trace, in bytes.
+const LINE_MAX: usize = 240;

@@ -1,0 +1,421 @@
+//! The judge: knows all histories that ever existed, which of their entries are decided, and which
+//! member holds them.
+//!
+//! It shares no code with an engine. What members deliver or show must be prefixes of one order.
+//! What is decided must be on the disks of a quorum, and every member that could win an election
+//! must have it. Source: the invariants that the published specifications of Zab check.
+
+use crate::engines::change::Members;
+use crate::engines::fallback::Fallback;
+use crate::engines::history::Chain;
+use crate::engines::quorums::Quorums;
+use crate::engines::subject::Setup;
+use base::{NodeId, Zxid};
+use broadcast::Item;
+use sim_kit::hash::hash_bytes;
+use std::collections::BTreeMap;
+use std::fmt;
+
+/// A broken rule, with its evidence.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Violation {
+    /// The rule that was broken.
+    pub rule: &'static str,
+    /// The two facts that contradict each other.
+    pub evidence: String,
+}
+
+impl fmt::Display for Violation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}", self.rule, self.evidence)
+    }
+}
+
+/// The result of a step: success, or the rule that it broke.
+pub(crate) type Step = Result<(), Violation>;
+
+/// The result of a step that broke this rule.
+pub(crate) fn violated(rule: &'static str, evidence: String) -> Step {
+    Err(Violation { rule, evidence })
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Entry {
+    at: Zxid,
+    item: u64,
+    before: Chain,
+    /// An earlier entry of this history, up to [`SKIP`] back. It shortens walks through long logs.
+    skip: Chain,
+    /// The number of entries up to this one.
+    pub(super) depth: usize,
+    /// The last entry up to this one that changed the members.
+    pub(super) configuration: Chain,
+    by: NodeId,
+}
+
+/// The members from one entry on.
+#[derive(Clone, Debug)]
+pub(super) struct Change {
+    pub(super) members: Members,
+    pub(super) quorums: Quorums,
+    /// The change before this one.
+    pub(super) before: Chain,
+}
+
+/// What one member has on its disk.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Holding {
+    pub(crate) tip: Chain,
+    pub(crate) rank: Option<(i64, Zxid)>,
+    periods: Option<(i64, i64)>,
+}
+
+/// Everything that the judge knows of the run.
+#[derive(Clone, Debug)]
+pub(crate) struct Judge {
+    unique: bool,
+    /// How many voters decide; 0 for a majority.
+    pub(super) accept: u16,
+    pub(crate) fallback: Fallback,
+    pub(super) nodes: Vec<NodeId>,
+    pub(super) changes: BTreeMap<Chain, Change>,
+    /// For engines with a log of their own: the history that ends with each slot, by period and
+    /// index.
+    pub(super) slots: BTreeMap<(u64, u64), Chain>,
+    pub(super) entries: BTreeMap<Chain, Entry>,
+    by_zxid: BTreeMap<Zxid, Chain>,
+    /// The decided entries, each as the history that ends with it.
+    pub(super) order: Vec<Chain>,
+    pub(crate) holdings: Vec<Holding>,
+    established: BTreeMap<i64, NodeId>,
+    /// Over an order of requests: where each one was delivered, or `None` if it is void.
+    requests: BTreeMap<u64, Option<Zxid>>,
+    /// Voters whose disk was wiped, and that have no state since. They have no vote.
+    pub(crate) lost: Vec<bool>,
+    /// What each lost member held before the loss.
+    forgotten: Vec<Chain>,
+    /// Members that have no vote yet, because they came too late to found the ensemble.
+    pub(crate) waiting: Vec<bool>,
+    /// How often a member has got its vote back.
+    pub(crate) readmitted: u64,
+}
+
+impl Judge {
+    /// A judge that numbers the members as the setup does, voters first. With `unique` a zxid may
+    /// belong to one entry only. So many voters decide as `accept` says, or a majority if it is 0.
+    pub(crate) fn new(unique: bool, setup: &Setup, accept: u16) -> Judge {
+        let nodes = setup.everybody();
+        let members = nodes.len();
+        let first = Members {
+            voters: setup.voters.iter().copied().collect(),
+            observers: setup.observers.iter().copied().collect(),
+        };
+        let (quorums, before) = (Quorums::of(setup).accepting(accept), Chain::ROOT);
+        let first = Change { members: first, quorums, before };
+        Judge {
+            unique,
+            accept,
+            fallback: Fallback::default(),
+            nodes,
+            changes: BTreeMap::from([(Chain::ROOT, first)]),
+            slots: BTreeMap::new(),
+            entries: BTreeMap::new(),
+            by_zxid: BTreeMap::new(),
+            order: Vec::new(),
+            holdings: vec![Holding::default(); members],
+            established: BTreeMap::new(),
+            requests: BTreeMap::new(),
+            lost: vec![false; members],
+            forgotten: vec![Chain::ROOT; members],
+            waiting: vec![false; members],
+            readmitted: 0,
+        }
+    }
+
+    /// How many entries are decided.
+    pub(crate) fn decided(&self) -> usize {
+        self.order.len()
+    }
+
+    /// The history up to the last decided entry.
+    pub(crate) fn frontier(&self) -> Chain {
+        self.order.last().copied().unwrap_or(Chain::ROOT)
+    }
+
+    pub(crate) fn zxid_of(&self, chain: Chain) -> Zxid {
+        self.entries.get(&chain).map_or(Zxid::ZERO, |entry| entry.at)
+    }
+
+    /// Records that an entry was logged or delivered at a member. Returns the history that ends
+    /// with it.
+    pub(crate) fn entered(
+        &mut self,
+        by: NodeId,
+        before: Chain,
+        at: Zxid,
+        item: &[u8],
+    ) -> Result<Chain, Violation> {
+        let item = hash_bytes(item);
+        let chain = before.then(at, item);
+        if self.entries.contains_key(&chain) {
+            return Ok(chain);
+        }
+        let last = self.entries.get(&before);
+        let depth = last.map_or(0, |entry| entry.depth) + 1;
+        let configuration = last.map_or(Chain::ROOT, |entry| entry.configuration);
+        let skip = last.filter(|_| !depth.is_multiple_of(SKIP)).map_or(before, |entry| entry.skip);
+        let new = Entry { at, item, before, skip, depth, configuration, by };
+        if self.unique {
+            if let Some(known) = self.by_zxid.get(&at) {
+                let (rule, known) = ("a position names one entry, for ever", self.describe(*known));
+                let evidence = format!("known {known}, now {}", self.describe_entry(&new));
+                return Err(Violation { rule, evidence });
+            }
+            let last = self.zxid_of(before);
+            let in_epoch = last.epoch() == at.epoch() && last.counter() + 1 == at.counter();
+            let first = last.epoch() < at.epoch() && at.counter() == 1;
+            if !in_epoch && !first {
+                let evidence = format!("{at} by node {} behind {last}", by.0);
+                return Err(Violation { rule: "positions follow one another", evidence });
+            }
+            self.by_zxid.insert(at, chain);
+        }
+        self.entries.insert(chain, new);
+        Ok(chain)
+    }
+
+    /// Lets all histories begin with an entry at this zxid.
+    pub(crate) fn found(&mut self, at: Zxid) -> Chain {
+        let chain = Chain::ROOT.then(at, 0);
+        let entry = Entry {
+            at,
+            item: 0,
+            before: Chain::ROOT,
+            skip: Chain::ROOT,
+            depth: 1,
+            configuration: Chain::ROOT,
+            by: NodeId(0),
+        };
+        self.entries.insert(chain, entry);
+        self.by_zxid.insert(at, chain);
+        chain
+    }
+
+    /// The zxids of all decided entries.
+    pub(crate) fn decided_zxids(&self) -> impl Iterator<Item = Zxid> + '_ {
+        self.order.iter().map(|chain| self.zxid_of(*chain))
+    }
+
+    /// Whether a history ends with just this entry.
+    pub(crate) fn is_entry(&self, chain: Chain, at: Zxid, item: &Item) -> bool {
+        let item = hash_bytes(item);
+        self.entries.get(&chain).is_some_and(|entry| entry.at == at && entry.item == item)
+    }
+
+    /// Whether a history ends in the period of `at`, but before it, so that it lacks that entry.
+    pub(crate) fn lacks(&self, chain: Chain, at: Zxid) -> bool {
+        let last = self.zxid_of(chain);
+        last < at && last.epoch() == at.epoch()
+    }
+
+    /// How many decided entries a history begins with.
+    pub(crate) fn position(&self, mut chain: Chain) -> usize {
+        while let Some(entry) = self.entries.get(&chain) {
+            if self.order.get(entry.depth - 1) == Some(&chain) {
+                return entry.depth;
+            }
+            // Nothing beyond the length of the order is decided.
+            chain = if entry.depth > self.order.len() + SKIP { entry.skip } else { entry.before };
+        }
+        0
+    }
+
+    /// The part of a history up to `at`.
+    pub(crate) fn cut(&self, mut chain: Chain, at: Zxid) -> Chain {
+        while let Some(entry) = self.entries.get(&chain) {
+            if entry.at <= at {
+                break;
+            }
+            chain = entry.before;
+        }
+        chain
+    }
+
+    /// A member has shown this history to its clients, so all of it counts as decided from now on.
+    pub(crate) fn shown(&mut self, by: NodeId, chain: Chain) -> Step {
+        let mut path = Vec::new();
+        let mut at = chain;
+        while let Some(entry) = self.entries.get(&at) {
+            if self.order.get(entry.depth - 1) == Some(&at) {
+                break;
+            }
+            path.push(at);
+            at = entry.before;
+        }
+        if path.is_empty() {
+            return Ok(());
+        }
+        if at != self.frontier() {
+            let (ours, theirs) = (self.describe(self.frontier()), self.describe(chain));
+            let both = self.zxid_of(at);
+            let evidence =
+                format!("node {} shows {theirs}, decided is {ours}; the same up to {both}", by.0);
+            return violated("delivered sequences are prefixes of one another", evidence);
+        }
+        let decided = self.order.len();
+        self.order.extend(path.into_iter().rev());
+        for chain in &self.order[decided..] {
+            self.judge_change(*chain)?;
+        }
+        self.durability()
+    }
+
+    /// Records what a member now has on its disk.
+    pub(crate) fn holds(
+        &mut self,
+        index: usize,
+        tip: Chain,
+        rank: Option<(i64, Zxid)>,
+        periods: Option<(i64, i64)>,
+    ) -> Step {
+        let old = self.holdings[index];
+        if let (Some(was), Some(is)) = (old.periods, periods)
+            && (is.0 < was.0 || is.1 < was.1 || is.0 < is.1)
+        {
+            let evidence = format!("member {index}: promised, installed {was:?}, then {is:?}");
+            return violated("periods never go back, and are promised first", evidence);
+        }
+        self.holdings[index] = Holding { tip, rank, periods };
+        if old.tip == tip && old.rank == rank { Ok(()) } else { self.durability() }
+    }
+
+    /// Records that a disk was wiped. A member that may have voted loses its vote with the disk.
+    pub(crate) fn wiped(&mut self, index: usize) {
+        if !self.lost[index] {
+            self.forgotten[index] = self.holdings[index].tip;
+        }
+        self.lost[index] = self.may_have_voted(index);
+        self.holdings[index] = Holding::default();
+    }
+
+    /// Records that a member with a wiped disk has a state again, and its vote.
+    pub(crate) fn restored(&mut self, index: usize) {
+        self.readmitted += u64::from(std::mem::take(&mut self.lost[index]));
+    }
+
+    /// A quorum holds all that is decided, and no member that lacks some of it could win an
+    /// election.
+    fn durability(&self) -> Step {
+        if self.order.is_empty() {
+            return Ok(());
+        }
+        let positions: Vec<usize> = self.holdings.iter().map(|h| self.position(h.tip)).collect();
+        let has_all = |member: usize| positions[member] >= self.order.len();
+        let decided = self.describe(self.frontier());
+        let holds = |member: usize| self.lost[member] || has_all(member);
+        let quorums = &self.configuration(self.frontier()).quorums;
+        // A lost member counts only for what it held before, unless no quorum can do without it.
+        let counts = |member: usize| match self.lost[member] {
+            true if !quorums.is_quorum(|other| other != member) => true,
+            true => self.position(self.forgotten[member]) >= self.order.len(),
+            false => has_all(member),
+        };
+        if !self.may_decide(quorums, self.frontier(), counts) {
+            let evidence = format!("{decided} is decided and durable up to {positions:?}");
+            return violated("what is decided is durable at a quorum", evidence);
+        }
+        for (index, holding) in self.holdings.iter().enumerate() {
+            let Some(rank) = holding.rank.filter(|_| !holds(index)) else { continue };
+            // The member stands for election in the last configuration that it knows. After a joint
+            // one it asks only the new half; the judge also demands the old half, and so overlooks
+            // some cases.
+            let own = self.configuration(holding.tip);
+            let halves = [&own.quorums, &self.changes[&own.before].quorums];
+            let votes =
+                |other: usize| self.has_vote(other) && self.holdings[other].rank <= Some(rank);
+            if halves.iter().any(|half| half.weighs(index))
+                && halves.iter().all(|half| half.is_quorum(votes))
+            {
+                let ranks: Vec<_> = self.holdings.iter().map(|holding| holding.rank).collect();
+                let evidence =
+                    format!("member {index} lacks {decided} and with {rank:?} wins: {ranks:?}");
+                return violated("a member that can win an election has what is decided", evidence);
+            }
+        }
+        Ok(())
+    }
+
+    /// A new primary has all that was decided in earlier periods. It may lack what a later
+    /// period has decided: then it is late, and can decide nothing any more.
+    pub(crate) fn primary(&self, by: NodeId, log: Chain, last: Zxid) -> Step {
+        let earlier = |chain: &Chain| self.zxid_of(*chain).epoch() < last.epoch();
+        let owed = self.order.partition_point(earlier);
+        if self.position(log) >= owed {
+            return Ok(());
+        }
+        let (decided, has) = (self.describe(self.order[owed - 1]), self.describe(log));
+        let evidence = format!("node {} is primary with {has}, decided is {decided}", by.0);
+        violated("a primary has all that was decided before", evidence)
+    }
+
+    /// A member has delivered a request at this position, or was told that it is void. All must learn
+    /// the same.
+    pub(crate) fn settled(&mut self, id: u64, at: Option<Zxid>) -> Step {
+        let known = *self.requests.entry(id).or_insert(at);
+        if known == at {
+            return Ok(());
+        }
+        let evidence = format!("request {id} was at {known:?}, and now is at {at:?}");
+        violated("a request is delivered once, or void everywhere", evidence)
+    }
+
+    /// A period has at most one established leader.
+    pub(crate) fn leads(&mut self, by: NodeId, period: i64) -> Step {
+        let first = *self.established.entry(period).or_insert(by);
+        if first == by {
+            return Ok(());
+        }
+        let evidence = format!("nodes {} and {} lead period {period}", first.0, by.0);
+        violated("a period has one established leader", evidence)
+    }
+
+    /// The number of periods that had a leader.
+    pub(crate) fn periods(&self) -> u64 {
+        self.established.len() as u64
+    }
+
+    /// Everything on which a later verdict may rest, except for the content of the disks.
+    /// Explorations use it to recognise a state.
+    pub(crate) fn memory(&self) -> impl Iterator<Item = u64> + '_ {
+        let led = self.established.iter().flat_map(|(period, by)| [period.cast_unsigned(), by.0]);
+        let known = self.entries.keys().map(|chain| chain.0);
+        known.chain([self.frontier().0]).chain(led)
+    }
+
+    /// Whether all of a history is decided.
+    pub(crate) fn is_decided(&self, chain: Chain) -> bool {
+        let entry = self.entries.get(&chain);
+        entry.is_some_and(|entry| self.order.get(entry.depth - 1) == Some(&chain))
+    }
+
+    /// Whether one history begins with all of the other.
+    pub(crate) fn begins_with(&self, whole: Chain, part: Chain) -> bool {
+        self.cut(whole, self.zxid_of(part)) == part
+    }
+
+    /// An entry and its predecessor, as text for people.
+    pub(crate) fn describe(&self, chain: Chain) -> String {
+        match self.entries.get(&chain) {
+            Some(entry) => self.describe_entry(entry),
+            None => "nothing".to_owned(),
+        }
+    }
+
+    fn describe_entry(&self, entry: &Entry) -> String {
+        let Entry { at, item, before, by, .. } = entry;
+        let before = self.zxid_of(*before);
+        format!("{at} (item {item:016x} behind {before}, first at node {})", by.0)
+    }
+}
+
+const SKIP: usize = 16;

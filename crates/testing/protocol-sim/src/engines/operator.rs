@@ -1,0 +1,173 @@
+//! What operators do to disks and addresses: empty a data directory, restore an old copy, and give
+//! a member's address to a member of another ensemble.
+//!
+//! No protocol survives all of these at once. So each happens only while the members that keep
+//! their data can elect a leader.
+
+use crate::engines::change::Members;
+use crate::engines::chaos::Mend;
+use crate::engines::disk::{Disk, Image};
+use crate::engines::events::{Event, World};
+use crate::engines::judge::{Step, violated};
+use crate::engines::subject::{Registers, Subject};
+use base::Rng;
+use broadcast::View;
+use std::time::Duration;
+
+/// What operators have done to one member.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Tampering {
+    /// A copy of the disk, to be restored later.
+    copy: Option<Image>,
+    /// The member's own disk, while a member of another ensemble runs at its address.
+    pub(crate) own_disk: Option<Box<Disk>>,
+    /// The member has forgotten something, and may vote again only after a later start than this.
+    pub(crate) forgot: Option<i64>,
+    /// The members in its file, if they are not the first ones.
+    pub(crate) listed: Option<Members>,
+}
+
+/// Whether the registers of a member show that it belongs to an ensemble.
+pub(crate) fn has_identity(registers: &Registers) -> bool {
+    registers.get("identity").is_some_and(|identity| identity >> 8 != 0)
+}
+
+/// Whether the registers of a member show that it has its vote.
+pub(crate) fn has_vote(registers: &Registers) -> bool {
+    has_identity(registers) && registers.get("lost") != Some(&1)
+}
+
+/// The count in the number of a start, as `docs/internals/journal.md` describes it.
+pub(crate) fn starts(registers: &Registers, name: &str) -> i64 {
+    registers.get(name).map_or(0, |start| start >> 16 & 0xff_ffff)
+}
+
+impl<S: Subject> World<S> {
+    /// Empties the data directory of a member.
+    pub(crate) fn wipe(&mut self, member: usize, rng: &mut Rng) -> Step {
+        let votes = self.judge.may_have_voted(member);
+        let recovers = S::LOST_VOTERS || S::READMITS;
+        if self.is_tampered_with() || votes && !(recovers && self.can_do_without(member)) {
+            return Ok(());
+        }
+        self.crash(member)?;
+        // A member that stores its identity needs no mark to find out what has happened.
+        let is_marked = votes && !(self.subject.stores_identity() && rng.one_in(2));
+        let host = &mut self.members[member].host;
+        host.disk.wipe(is_marked);
+        host.tampering = Tampering { forgot: Some(-1), ..Tampering::default() };
+        self.judge.wiped(member);
+        self.counts.wiped_voters += u64::from(votes);
+        self.with(member, |host, _, scene| host.declare(scene))
+    }
+
+    /// Copies the disk of a member, or puts an earlier copy back. A copy is restored only if all
+    /// others have seen a later start, since nothing else can reveal it.
+    pub(crate) fn restore_copy(&mut self, member: usize) -> Step {
+        if self.is_tampered_with() {
+            return Ok(());
+        }
+        let node = self.members[member].host.node;
+        let Some(copy) = &self.members[member].host.tampering.copy else {
+            self.crash(member)?;
+            let host = &mut self.members[member].host;
+            host.tampering.copy =
+                Some(host.disk.durable.clone()).filter(|it| has_vote(&it.registers));
+            return Ok(());
+        };
+        let (copied, seen) = (starts(&copy.registers, "start"), format!("seen{}", node.0));
+        let disk = |registers: &Registers, name: &str| registers.get(name).map(|start| start >> 40);
+        let mut others =
+            self.members.iter().map(|other| &other.host).filter(|other| other.node != node);
+        let is_known = others.all(|other| {
+            let theirs = &other.disk.durable.registers;
+            disk(theirs, &seen) == disk(&copy.registers, "start") && starts(theirs, &seen) > copied
+        });
+        // A copy from a time when the member was the only voter asks nobody before it serves.
+        let asks_nobody = self.judge.decides_alone(member, copy.tip().1);
+        if !is_known || asks_nobody || !self.can_do_without(member) {
+            return Ok(());
+        }
+        self.crash(member)?;
+        let host = &mut self.members[member].host;
+        let copy = host.tampering.copy.take().expect("it was compared");
+        host.disk = Disk { live: copy.clone(), durable: copy, ..Disk::default() };
+        host.tampering.forgot = Some(copied);
+        self.judge.wiped(member);
+        self.counts.restored_copies += 1;
+        self.with(member, |host, _, scene| host.declare(scene))
+    }
+
+    /// Runs a member of another ensemble, with the same id, in place of this member for a while.
+    pub(crate) fn reuse_address(&mut self, member: usize, hold: Duration) -> Step {
+        // An empty member cannot know which of two ensembles at its peers' addresses is its own.
+        let mut hosts = self.members.iter().map(|member| &member.host);
+        let are_known = hosts.all(|host| self.subject.knows_ensemble(&host.disk.durable.registers));
+        if self.is_tampered_with() || !are_known || self.judge.may_have_led_alone(member) {
+            return Ok(());
+        }
+        self.crash(member)?;
+        let host = &mut self.members[member].host;
+        let own = host.disk.clone();
+        let is_token =
+            |name: &str| name == "disk" || name == zab::ENSEMBLE_ID || name.starts_with("founder");
+        for image in [&mut host.disk.live, &mut host.disk.durable] {
+            let tokens = image.registers.iter_mut().filter(|(name, _)| is_token(name));
+            tokens.for_each(|(_, token)| *token ^= 1 << 20);
+        }
+        host.tampering.own_disk = Some(Box::new(own));
+        self.counts.strangers += 1;
+        self.schedule(hold, Event::Mend(Mend::Address(member)));
+        Ok(())
+    }
+
+    /// Gives a member its address back, if a stranger has it.
+    pub(crate) fn return_address(&mut self, member: usize) -> Step {
+        let host = &self.members[member].host;
+        let Some(own) = &host.tampering.own_disk else { return Ok(()) };
+        let serves = matches!(host.view, Some(View::Primary { .. } | View::Replica { .. }));
+        let (disk, own) = (&host.disk.live, &own.live);
+        if serves || (disk.end(), disk.tip()) != (own.end(), own.tip()) {
+            let evidence =
+                format!("the stranger at the address of node {} has joined", host.node.0);
+            return violated("two ensembles never mix", evidence);
+        }
+        self.crash(member)?;
+        let host = &mut self.members[member].host;
+        host.disk = *host.tampering.own_disk.take().expect("it was compared");
+        Ok(())
+    }
+
+    /// Lets the file of a member that belongs to no ensemble list the present members, as an
+    /// operator would. Returns whether that changes it.
+    pub(crate) fn update_file(&mut self, member: usize) -> bool {
+        let (now, is_first) = (self.judge.members().clone(), self.judge.decided_changes() == 0);
+        let host = &mut self.members[member].host;
+        let is_empty =
+            self.subject.stores_identity() && !has_identity(&host.disk.durable.registers);
+        is_empty && !is_first && host.tampering.listed.replace(now.clone()) != Some(now)
+    }
+
+    fn can_do_without(&self, member: usize) -> bool {
+        self.judge.can_elect(|other| other != member && !self.is_blank_newcomer(other))
+    }
+
+    /// Whether a ZAB member is not a voter yet, and has never had a history. It cannot tell that from
+    /// a wiped disk, so it does not make up for one.
+    fn is_blank_newcomer(&self, member: usize) -> bool {
+        let host = &self.members[member].host;
+        let periods = self.subject.periods(&host.disk.durable.registers);
+        S::LOST_VOTERS
+            && periods.is_some_and(|(_, stands_in)| stands_in == 0)
+            && !self.judge.members().voters.contains(&host.node)
+    }
+
+    /// Whether a stranger runs, or a member has not found out yet that its disk is an old copy.
+    fn is_tampered_with(&self) -> bool {
+        self.members.iter().map(|member| &member.host).any(|host| {
+            let registers = &host.disk.durable.registers;
+            let is_unaware = host.tampering.forgot.is_some() && has_vote(registers);
+            host.tampering.own_disk.is_some() || is_unaware
+        })
+    }
+}

@@ -1,0 +1,233 @@
+//! The parameters of a run, which a seed draws: the members, their speeds, and the planned faults.
+
+use crate::engines::subject::Setup;
+use base::{NodeId, Rng};
+use sim_kit::chance::log_uniform;
+use sim_kit::strikes::{self, Strike};
+use std::fmt;
+use std::time::Duration;
+
+/// A kind of fault.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Fault {
+    /// One member is cut off from all others.
+    Isolate,
+    /// The members are cut in two groups, by chance.
+    Halves,
+    /// Two halves and one member that reaches both.
+    Bridge,
+    /// Each member reaches only the two beside it, so that several majorities overlap.
+    Ring,
+    /// One member cannot send, or cannot receive.
+    OneWay,
+    /// One direction of one pair is blocked.
+    OneLink,
+    /// The connection of a pair is blocked and restored many times.
+    Flapping,
+    /// The primary is isolated.
+    PrimaryIsolated,
+    /// Members are cut off one by one, and come back in another order.
+    Swizzle,
+    /// One direction between two members is slow.
+    SlowLink,
+    /// Connections break.
+    LinkReset,
+    /// A member crashes.
+    Crash,
+    /// A member crashes between two outputs of its engine.
+    Boundary,
+    /// A member crashes when a sync begins, or when it has ended and the engine does not know yet.
+    SyncBoundary,
+    /// A member crashes again and again.
+    CrashLoop,
+    /// All members crash at about the same time.
+    MassRestart,
+    /// A member's process is paused for a while.
+    Pause,
+    /// A disk is slow.
+    SlowDisk,
+    /// A sync fails.
+    DiskFailure,
+    /// A clock runs faster or slower.
+    ClockRate,
+    /// A clock jumps ahead.
+    ClockJump,
+    /// A member restarts with an empty disk: an observer, or a voter if the others can do without
+    /// it.
+    Wipe,
+    /// A state from another member cannot be stored.
+    StoreFailure,
+    /// A member's disk is copied, or replaced by an earlier copy.
+    OldCopy,
+    /// A member of another ensemble runs at a member's address.
+    ReusedAddress,
+    /// A voter is wiped after the primary was replaced, and then reaches only that old primary.
+    WipeAfterFailover,
+    /// An operator changes the members.
+    Reconfigure,
+    /// An operator wants another member to lead.
+    Transfer,
+}
+
+impl Fault {
+    /// Every kind of fault.
+    pub const ALL: [Fault; 25] = [
+        Fault::Isolate,
+        Fault::Halves,
+        Fault::Bridge,
+        Fault::Ring,
+        Fault::OneWay,
+        Fault::OneLink,
+        Fault::Flapping,
+        Fault::PrimaryIsolated,
+        Fault::Swizzle,
+        Fault::SlowLink,
+        Fault::LinkReset,
+        Fault::Crash,
+        Fault::Boundary,
+        Fault::SyncBoundary,
+        Fault::CrashLoop,
+        Fault::MassRestart,
+        Fault::Pause,
+        Fault::SlowDisk,
+        Fault::DiskFailure,
+        Fault::ClockRate,
+        Fault::ClockJump,
+        Fault::Wipe,
+        Fault::StoreFailure,
+        Fault::Reconfigure,
+        Fault::Transfer,
+    ];
+
+    /// The faults that only engines survive whose members store their ensemble's identity. A copy
+    /// takes one strike to be made and another to be restored, at the same member.
+    pub(crate) const OF_IDENTITIES: [Fault; 5] = [
+        Fault::OldCopy,
+        Fault::OldCopy,
+        Fault::OldCopy,
+        Fault::ReusedAddress,
+        Fault::WipeAfterFailover,
+    ];
+}
+
+/// The parameters of a run.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Options {
+    /// The members and their roles at the beginning.
+    pub setup: Setup,
+    /// How long faults may happen.
+    pub duration: Duration,
+    /// The faults, by time.
+    pub strikes: Vec<Strike<Fault>>,
+    /// The mean time that a frame needs to the other member.
+    pub latency: Duration,
+    /// The mean time that a sync takes.
+    pub sync: Duration,
+    /// How often a member reads only a part of what has arrived, in percent.
+    pub cuts: u64,
+    /// The mean time between two requests of all clients together.
+    pub think: Duration,
+    /// The most entries that are proposed at once.
+    pub burst: u64,
+    /// The most proposals without an outcome that a primary's service may have.
+    pub window: usize,
+    /// How many of the requests are reads, in percent.
+    pub reads: u64,
+    /// The mean time between two snapshots of a member; zero for no snapshots.
+    pub checkpoint: Duration,
+    /// How many snapshots a member keeps.
+    pub kept: usize,
+    /// Whether the faults end only for a quorum, and not for all members, in the last part of the
+    /// run.
+    pub core_only: bool,
+}
+
+impl Options {
+    /// Plans these faults too.
+    pub(crate) fn add_operators(&mut self, rng: &mut Rng, patience: Duration, faults: &[Fault]) {
+        let (unit, duration) = (patience.as_nanos() as u64, self.duration.as_nanos() as u64);
+        self.strikes.extend(strikes::draw(rng, faults, unit, duration));
+        self.strikes.sort_by_key(|strike| strike.at);
+    }
+
+    /// Draws the parameters. `patience` is the unit of all times.
+    #[must_use]
+    pub fn draw(rng: &mut Rng, setup: Setup, patience: Duration) -> Options {
+        let unit = patience.as_nanos() as u64;
+        let duration = unit * rng.between(15, 60);
+        let latency = log_uniform(rng, 20_000, unit / 40);
+        let strikes = strikes::draw(rng, &Fault::ALL, unit, duration);
+        Options {
+            setup,
+            duration: Duration::from_nanos(duration),
+            strikes,
+            latency: Duration::from_nanos(latency),
+            sync: Duration::from_nanos(log_uniform(rng, 20_000, unit / 40)),
+            cuts: *rng.pick(&[0, 5, 50]),
+            think: Duration::from_nanos(log_uniform(rng, unit / 200, unit)),
+            burst: *rng.pick(&[1, 1, 4, 16]),
+            window: *rng.pick(&[1, 10, 100, 1000]),
+            reads: *rng.pick(&[0, 10, 50]),
+            checkpoint: Duration::from_nanos(*rng.pick(&[0, unit / 2, unit * 4])),
+            kept: rng.between(1, 3) as usize,
+            core_only: rng.percent(50),
+        }
+    }
+}
+
+/// Draws one to seven voters, mostly three or five, and sometimes observers.
+pub(crate) fn draw_setup(rng: &mut Rng, voters_min: u64, changes: bool) -> Setup {
+    let voters = *rng.pick(&[1, 2, 3, 3, 3, 3, 4, 5, 5, 6, 7]).max(&voters_min);
+    let observers = *rng.pick(&[0, 0, 1, 2]);
+    let nodes = |from: u64, count: u64| (from..from + count).map(NodeId).collect();
+    let mut setup = Setup {
+        voters: nodes(1, voters),
+        observers: nodes(voters + 1, observers),
+        groups: vec![],
+        spares: vec![],
+        changes,
+    };
+    setup.spares = draw_spares(&setup, rng);
+    setup
+}
+
+/// Draws up to two nodes that may become members, if members can change.
+pub(crate) fn draw_spares(setup: &Setup, rng: &mut Rng) -> Vec<NodeId> {
+    let spares = if setup.changes { rng.between(0, 2) } else { 0 };
+    let first = setup.members().len() as u64 + 1;
+    (first..first + spares).map(NodeId).collect()
+}
+
+/// Draws one to three groups, with weights from 0 to 3. At least one voter has a weight above 0.
+pub(crate) fn draw_groups(setup: &Setup, rng: &mut Rng) -> Vec<Vec<(NodeId, u64)>> {
+    let mut groups = vec![Vec::new(); rng.between(1, 3) as usize];
+    for (nth, voter) in setup.voters.iter().enumerate() {
+        let weight = if nth == 0 { 1 } else { *rng.pick(&[0, 1, 1, 1, 2, 3]) };
+        let group = rng.below(groups.len() as u64) as usize;
+        groups[group].push((*voter, weight));
+    }
+    groups.retain(|group| !group.is_empty());
+    groups
+}
+
+impl fmt::Display for Options {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Options { setup, duration, latency, sync, think, burst, checkpoint, .. } = self;
+        write!(
+            f,
+            "{} voters, {} groups, {} observers, {} spares, {duration:.1?}, latency {latency:.2?}, sync {sync:.2?}, think \
+             {think:.2?}, burst {burst}, window {}, checkpoint {checkpoint:.2?}, cuts {} %, reads {} %, kept {}, \
+             core only {}, {} strikes",
+            setup.voters.len(),
+            setup.groups.len(),
+            setup.observers.len(),
+            setup.spares.len(),
+            self.window,
+            self.cuts,
+            self.reads,
+            self.kept,
+            self.core_only,
+            self.strikes.len()
+        )
+    }
+}

@@ -1,0 +1,89 @@
+//! How long writes stop when members reach each other only in part.
+//!
+//! An ensemble serves clients, then some of its connections fail, and nothing else does. Engines
+//! differ in what they make of that.
+
+use crate::engines::events::World;
+use crate::engines::options::Options;
+use crate::engines::subject::{Setup, Subject};
+use base::{NodeId, Rng};
+use sim_kit::damage::Damage;
+use std::time::Duration;
+
+/// Runs an ensemble to which this happens, with the engine as servers run it. Returns the time in
+/// which nobody could write.
+///
+/// # Panics
+/// If the engine breaks its promises, or no member leads before.
+#[must_use]
+pub fn outage<S: Subject>(seed: u64, damage: Damage) -> Duration {
+    let nodes = (1..=damage.members() as u64).map(NodeId).collect();
+    let setup =
+        Setup { voters: nodes, observers: vec![], groups: vec![], spares: vec![], changes: false };
+    let subject = S::usual(&setup);
+    let options = Options {
+        setup,
+        duration: Duration::from_secs(1_000_000),
+        strikes: Vec::new(),
+        latency: Duration::from_micros(200),
+        sync: Duration::from_millis(1),
+        cuts: 0,
+        think: Duration::from_millis(20),
+        burst: 1,
+        window: 1000,
+        reads: 0,
+        checkpoint: Duration::ZERO,
+        kept: 1,
+        core_only: false,
+    };
+    let mut world = World::new(subject, options, Rng::new(seed), 0);
+    world.suffer(damage).unwrap_or_else(|violation| panic!("seed {seed}: {violation}"))
+}
+
+impl<S: Subject> World<S> {
+    fn suffer(&mut self, damage: Damage) -> Result<Duration, crate::engines::Violation> {
+        self.run_until(self.now + WARM_UP)?;
+        let leader = self.primary().expect("an ensemble without faults has a leader");
+        let hub = (leader + 1) % self.members.len();
+        if damage == Damage::Constrained {
+            // The hub falls behind, without noticing that it is cut off.
+            let both = [(leader, hub), (hub, leader)];
+            self.net.block(&both);
+            self.run_until(self.now + Damage::LAG)?;
+        }
+        let blocked = damage.blocked(leader, hub);
+        self.net.block(&blocked);
+        let began = self.now;
+        let (mut written, mut since, mut stopped) = (self.judge.decided(), began, Duration::ZERO);
+        let mut is_cut = true;
+        while self.now.since(began) < Damage::LASTS {
+            self.run_until(self.now + STEP)?;
+            let stands = self.now.since(since);
+            let is_over = self.now.since(began) >= Damage::LASTS;
+            if self.judge.decided() > written || is_over {
+                stopped += if stands < Damage::STOP_MIN { Duration::ZERO } else { stands };
+                (written, since) = (self.judge.decided(), self.now);
+            }
+            let is_due = damage.is_on(self.now.since(began));
+            if is_due != is_cut {
+                self.flip(&blocked, is_due);
+                is_cut = is_due;
+            }
+        }
+        Ok(stopped)
+    }
+
+    fn flip(&mut self, pairs: &[(usize, usize)], cuts: bool) {
+        if cuts {
+            self.net.block(pairs);
+        } else {
+            self.net.unblock(self.now, pairs);
+            self.plan_net();
+        }
+    }
+}
+
+/// Long enough for any engine to elect a leader.
+const WARM_UP: Duration = Duration::from_secs(20);
+/// How exactly stops are measured.
+const STEP: Duration = Duration::from_millis(1);

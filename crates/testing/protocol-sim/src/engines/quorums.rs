@@ -1,0 +1,78 @@
+//! Decides whether members are a quorum. The judge has code of its own for that, so that it shares
+//! no mistake with an engine.
+
+use crate::engines::subject::Setup;
+
+/// Groups of voters with their weights, by the index of the member. A quorum has more than half of
+/// the weight in more than half of the groups. Without groups all voters are in one, with weight 1
+/// each.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Quorums {
+    groups: Vec<Vec<(usize, u64)>>,
+    /// How many voters decide, if that is no majority.
+    accept: Option<u64>,
+}
+
+impl Quorums {
+    /// The quorums of an ensemble at its beginning.
+    pub fn of(setup: &Setup) -> Quorums {
+        let members = setup.members();
+        let index = |node| members.iter().position(|member| *member == node);
+        let group = |group: &Vec<(base::NodeId, u64)>| {
+            let weighed = group.iter().filter(|(_, weight)| *weight > 0);
+            weighed.filter_map(|(node, weight)| Some((index(*node)?, *weight))).collect()
+        };
+        let mut groups: Vec<Vec<_>> = setup.groups.iter().map(group).collect();
+        if setup.groups.is_empty() {
+            groups = vec![(0..setup.voters.len()).map(|member| (member, 1)).collect()];
+        }
+        groups.retain(|group| !group.is_empty());
+        Quorums { groups, accept: None }
+    }
+
+    /// The majorities of these voters, given by index.
+    pub(crate) fn majorities(voters: impl Iterator<Item = usize>) -> Quorums {
+        Quorums { groups: vec![voters.map(|member| (member, 1)).collect()], accept: None }
+    }
+
+    /// The same voters, of whom so many decide; 0 for a majority.
+    pub(crate) fn accepting(self, accept: u16) -> Quorums {
+        let accept = (accept > 0).then(|| u64::from(accept).min(self.voters()));
+        Quorums { accept, ..self }
+    }
+
+    fn voters(&self) -> u64 {
+        self.groups.iter().map(|group| group.len() as u64).sum()
+    }
+
+    /// Whether every quorum that has decided something has one of these members, so that they can
+    /// elect a leader.
+    pub fn can_elect(&self, is_in: impl Fn(usize) -> bool) -> bool {
+        let accept = self.accept.unwrap_or(self.voters() / 2 + 1);
+        match self.accept {
+            Some(_) => self.count(is_in) + accept > self.voters(),
+            None => self.is_quorum(is_in),
+        }
+    }
+
+    fn count(&self, is_in: impl Fn(usize) -> bool) -> u64 {
+        self.groups.iter().flatten().filter(|(member, _)| is_in(*member)).count() as u64
+    }
+
+    /// Whether the members for which `is_in` is true are a quorum.
+    pub fn is_quorum(&self, is_in: impl Fn(usize) -> bool) -> bool {
+        if let Some(accept) = self.accept {
+            return self.count(is_in) >= accept;
+        }
+        let weight = |group: &[(usize, u64)], is_in: &dyn Fn(usize) -> bool| {
+            group.iter().filter(|(member, _)| is_in(*member)).map(|(_, weight)| weight).sum::<u64>()
+        };
+        let won = |group: &&Vec<(usize, u64)>| weight(group, &is_in) * 2 > weight(group, &|_| true);
+        self.groups.iter().filter(won).count() * 2 > self.groups.len()
+    }
+
+    /// Whether a member's vote has any weight. A member without weight never leads.
+    pub fn weighs(&self, member: usize) -> bool {
+        self.groups.iter().flatten().any(|(with, _)| *with == member)
+    }
+}

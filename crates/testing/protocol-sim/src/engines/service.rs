@@ -1,0 +1,444 @@
+//! The smallest service above an engine: it proposes, applies, reads, and sends messages to others.
+//!
+//! It handles all outputs in their order, each behind its gate, and checks what the engine
+//! promises: one outcome for each proposal, the order of a primary, reads that see what was
+//! decided.
+
+mod messages;
+mod requests;
+
+use crate::engines::change::Members;
+use crate::engines::host::{Effect, Host, Scene};
+use crate::engines::judge::{Step, violated};
+use crate::engines::payload;
+use crate::engines::subject::{Letter, Subject};
+use base::{Lsn, Machine, Zxid};
+use broadcast::{
+    Context, Decision, Input, Item, LinkId, Order, Output, Proposal, ReadLevel, Refusal, View,
+};
+use sim_kit::hash::hash_bytes;
+use std::collections::{BTreeMap, VecDeque};
+
+/// An output that waits for the service, with the last record that was appended before it.
+#[derive(Clone, Debug)]
+pub(crate) enum Queued {
+    Output(Output, Lsn),
+    Install { link: LinkId, mark: Lsn },
+}
+
+/// The work that must end before the service handles the next output.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Busy {
+    Reset { at: Zxid },
+    Store { link: LinkId },
+}
+
+/// The end of the order as a primary's service sees it, from which it proposes.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Proposer {
+    /// The last zxid that was given to a proposal.
+    last: Zxid,
+    /// The last of the service's own entries that was applied or proposed.
+    work: Zxid,
+    /// The engine refused a proposal for good, so nothing more is proposed until the next view.
+    refused: bool,
+}
+
+/// A proposal that has no outcome yet.
+#[derive(Clone, Copy, Debug)]
+struct Asked {
+    at: Zxid,
+    /// The service's entry before it. The proposal may be delivered only after that one.
+    before: Zxid,
+}
+
+/// What the service tells the world, for its clients and its counts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Notice {
+    Delivered { id: u64, acknowledged: bool },
+    ReadDone { id: u64 },
+    Viewed(View),
+    Refused,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Read {
+    level: ReadLevel,
+    /// The last entry that was decided when the client asked.
+    bound: Zxid,
+    /// The entry that must be applied before the read may run, once the engine has named it.
+    ready: Option<Zxid>,
+}
+
+/// The state of a service, which a crash loses.
+#[derive(Clone, Debug)]
+pub(crate) struct Service {
+    pub(crate) queue: VecDeque<Queued>,
+    pub(crate) busy: Option<Busy>,
+    pub(crate) proposer: Option<Proposer>,
+    /// The most proposals without an outcome. Further requests are dropped.
+    pub(crate) window: usize,
+    /// Proposals without an outcome: those of this view, and those of earlier ones.
+    outstanding: BTreeMap<u64, Asked>,
+    lapsed: BTreeMap<u64, Asked>,
+    /// Proposals that came after a refused one, and so must be refused as well.
+    void: BTreeMap<u64, Asked>,
+    reads: BTreeMap<u64, Read>,
+    /// At a primary: reads that replicas have asked for, and the links to answer on.
+    asked: BTreeMap<u64, LinkId>,
+    /// The last entry in a state from another member, up to which entries may be delivered again.
+    pub(crate) fuzzy: Zxid,
+}
+
+impl Service {
+    /// The service of a member that has just started.
+    pub(crate) fn new(window: usize) -> Service {
+        Service {
+            queue: VecDeque::new(),
+            busy: None,
+            proposer: None,
+            window,
+            outstanding: BTreeMap::new(),
+            lapsed: BTreeMap::new(),
+            void: BTreeMap::new(),
+            reads: BTreeMap::new(),
+            asked: BTreeMap::new(),
+            fuzzy: Zxid::ZERO,
+        }
+    }
+
+    pub(crate) fn queue(&mut self, output: Output, mark: Lsn, order: Order) {
+        // A host must stop proposing now, even if the service has yet to handle earlier outputs. Over an
+        // order of requests each view says what is void, and later proposals must not seem to be.
+        if let Output::View(view) = output
+            && (matches!(view, View::WithoutQuorum | View::Silent) || order == Order::Requests)
+            && let Some(proposer) = &mut self.proposer
+        {
+            proposer.refused = true;
+        }
+        self.queue.push_back(Queued::Output(output, mark));
+    }
+
+    /// Proposes an entry for each id, if this member is the primary.
+    pub(crate) fn propose<S: Subject>(&mut self, subject: &S, ids: &[u64]) -> Option<Input> {
+        let proposer = self.proposer.as_mut().filter(|proposer| !proposer.refused)?;
+        let room = self.window.saturating_sub(self.outstanding.len());
+        let mut proposals = Vec::new();
+        for id in ids.iter().take(room) {
+            let filler = vec![0x5a; (hash_bytes(&id.to_be_bytes()) % 48) as usize];
+            proposals.push(proposal(subject, proposer, &mut self.outstanding, (*id, &filler)));
+        }
+        (!proposals.is_empty()).then_some(Input::Proposed(proposals))
+    }
+
+    /// Proposes these members, if this member is the primary.
+    pub(crate) fn propose_change<S: Subject>(
+        &mut self,
+        subject: &S,
+        id: u64,
+        members: &Members,
+    ) -> Option<Input> {
+        let proposer = self.proposer.as_mut().filter(|proposer| !proposer.refused)?;
+        let body = (id, &*members.encode());
+        Some(Input::Proposed(vec![proposal(subject, proposer, &mut self.outstanding, body)]))
+    }
+
+    pub(crate) fn read(&mut self, id: u64, level: ReadLevel, bound: Zxid) -> Input {
+        self.reads.insert(id, Read { level, bound, ready: None });
+        Input::ReadRequested { context: Context(id), level }
+    }
+
+    /// Begins a read at a replica, whose service asks the primary's with a message.
+    pub(crate) fn read_by_message<S: Subject>(
+        &mut self,
+        subject: &S,
+        id: u64,
+        level: ReadLevel,
+        bound: Zxid,
+    ) -> Input {
+        self.reads.insert(id, Read { level, bound, ready: None });
+        let mut body = id.to_be_bytes().to_vec();
+        body.push(u8::from(level == ReadLevel::Linearizable));
+        Input::Forward { letter: subject.letter(Letter::Request, body.into()) }
+    }
+
+    fn lapse(&mut self) {
+        self.proposer = None;
+        self.lapsed.append(&mut self.outstanding);
+    }
+
+    /// Takes back a refused proposal of an engine that accepts others. The next one has its zxid.
+    fn turn_back(&mut self, asked: Asked) {
+        let behind = self.outstanding.extract_if(.., |_, other| other.at > asked.at);
+        self.void.extend(behind);
+        if let Some(proposer) = &mut self.proposer {
+            (proposer.last, proposer.work) = (Zxid(asked.at.0 - 1), asked.before);
+        }
+    }
+}
+
+impl<E: Machine<Input = Input, Output = Output>> Host<E> {
+    /// Handles the queued outputs whose gates are open.
+    pub(crate) fn serve<S: Subject<Engine = E>>(&mut self, scene: &mut Scene<'_, S>) -> Step {
+        while self.service.busy.is_none() {
+            let upto = self.disk.upto;
+            let waits = match self.service.queue.front() {
+                None => return Ok(()),
+                Some(Queued::Output(Output::Deliver { after, .. }, _)) => *after > upto,
+                Some(Queued::Output(Output::ResetTo { .. }, mark)) => *mark > upto,
+                Some(Queued::Install { link, mark }) => *mark > upto || !self.has_fetched(*link),
+                Some(Queued::Output(..)) => false,
+            };
+            if waits {
+                return Ok(());
+            }
+            match self.service.queue.pop_front().expect("the first output was seen above") {
+                Queued::Output(output, _) => self.hear(output, scene)?,
+                Queued::Install { link, .. } => {
+                    self.service.busy = Some(Busy::Store { link });
+                    scene.effects.push(Effect::Store { link });
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn hear<S: Subject<Engine = E>>(&mut self, output: Output, scene: &mut Scene<'_, S>) -> Step {
+        match output {
+            Output::Deliver { at, context, item, .. } => self.deliver(at, context, &item, scene),
+            Output::View(view) => self.viewed(view, scene),
+            Output::Outcome { context, decision } => self.outcome(context, decision, scene),
+            Output::ReadReady { context, at_least } => self.ready(context, at_least, scene),
+            Output::Forwarded { from, letter, .. } => {
+                self.forwarded(from, &letter, scene);
+                Ok(())
+            }
+            Output::Answered { letter } => self.answered(&letter, scene),
+            Output::HeartbeatHeard { letter, .. } => messages::heard(scene.subject, &letter),
+            Output::ResetTo { at } => {
+                self.service.busy = Some(Busy::Reset { at });
+                scene.effects.push(Effect::Reset);
+                Ok(())
+            }
+            Output::Persist { .. }
+            | Output::Send { .. }
+            | Output::HeartbeatDue { .. }
+            | Output::Listen { .. }
+            | Output::Unlisten { .. }
+            | Output::Dial { .. }
+            | Output::Close { .. }
+            | Output::SendSnapshot { .. }
+            | Output::FetchSnapshot { .. }
+            | Output::ReadLog { .. }
+            | Output::Fatal { .. }
+            | Output::Trace(_) => unreachable!("these never wait for the service"),
+        }
+    }
+
+    fn deliver<S: Subject<Engine = E>>(
+        &mut self,
+        at: Zxid,
+        context: Option<Context>,
+        item: &Item,
+        scene: &mut Scene<'_, S>,
+    ) -> Step {
+        let node = self.node.0;
+        if at <= self.state.last {
+            let held = scene.judge.cut(self.state.chain, at);
+            let again = at <= self.service.fuzzy && scene.judge.is_entry(held, at, item);
+            if again {
+                return Ok(());
+            }
+            let evidence = format!("node {node}: {at} after {}", self.state.last);
+            return violated("what is delivered never shrinks", evidence);
+        }
+        let contents = scene.subject.contents(item).and_then(|body| payload::read(&body));
+        match S::ORDER {
+            Order::Transactions => self.match_context(at, context)?,
+            Order::Requests => {
+                self.match_request(at, context, contents.map(|(id, _)| id), scene)?
+            }
+        }
+        if let Some((_, before)) = contents
+            && before != self.state.work
+            && S::ORDER == Order::Transactions
+        {
+            let evidence = format!(
+                "node {node} delivers {at}, made behind {before}, behind {}",
+                self.state.work
+            );
+            return violated("an entry is delivered after the one before its proposal", evidence);
+        }
+        let chain = scene.judge.entered(self.node, self.state.chain, at, item)?;
+        self.state.apply(at, item, contents.is_some());
+        assert_eq!(self.state.chain, chain, "both count alike");
+        scene.judge.shown(self.node, chain)?;
+        if let Some((id, _)) = contents {
+            scene.notices.push(Notice::Delivered { id, acknowledged: context.is_some() });
+        }
+        self.finish_reads(scene);
+        Ok(())
+    }
+
+    /// Checks that the context of a proposal comes back once, with the entry that was proposed.
+    fn match_context(&mut self, at: Zxid, context: Option<Context>) -> Step {
+        let node = self.node.0;
+        let rule = "a proposal has one outcome";
+        match context {
+            Some(Context(id)) => {
+                let outstanding = self.service.outstanding.remove(&id);
+                match outstanding.or_else(|| self.service.lapsed.remove(&id)) {
+                    Some(asked) if asked.at == at => Ok(()),
+                    asked => {
+                        let evidence = format!("node {node}: {id} for {asked:?} comes at {at}");
+                        violated(rule, evidence)
+                    }
+                }
+            }
+            None => match self.service.outstanding.iter().find(|(_, asked)| asked.at == at) {
+                Some((id, _)) if self.service.proposer.is_some() => {
+                    violated(rule, format!("node {node}: {at} was proposed as {id}, has no mark"))
+                }
+                Some(_) | None => Ok(()),
+            },
+        }
+    }
+
+    fn viewed<S: Subject<Engine = E>>(&mut self, view: View, scene: &mut Scene<'_, S>) -> Step {
+        if S::ORDER == Order::Requests && matches!(view, View::Primary { .. }) {
+            self.void_requests(scene)?;
+        }
+        self.service.lapse();
+        self.roles += u64::from(view != View::WithoutQuorum);
+        let (node, log) = (self.node, self.disk.live.tip().1);
+        match view {
+            View::Primary { last } if S::ORDER == Order::Requests => self.take_part(last, scene)?,
+            View::Primary { last } => {
+                scene.judge.primary(node, log, last)?;
+                if self.state.chain != log {
+                    let (log, has) = (scene.judge.describe(log), self.state.last);
+                    let evidence = format!("node {} has applied {has}, logged {log}", node.0);
+                    return violated("a primary has applied what it has logged", evidence);
+                }
+                if last < self.state.last {
+                    let evidence = format!("node {}: {last} < {}", node.0, self.state.last);
+                    return violated("a primary proposes after its history", evidence);
+                }
+                scene.judge.shown(node, self.state.chain)?;
+                let work = self.state.work;
+                self.service.proposer = Some(Proposer { last, work, refused: false });
+            }
+            View::Replica { .. } => scene.judge.shown(node, self.state.chain)?,
+            View::WithoutQuorum => {}
+            View::Silent if self.silent => {}
+            View::Silent => {
+                let evidence = format!("node {} is silent on a good disk", node.0);
+                return violated("a member with a failed disk is silent", evidence);
+            }
+        }
+        self.view = Some(view);
+        scene.notices.push(Notice::Viewed(view));
+        Ok(())
+    }
+
+    fn outcome<S: Subject<Engine = E>>(
+        &mut self,
+        context: Context,
+        decision: Decision,
+        scene: &mut Scene<'_, S>,
+    ) -> Step {
+        let (node, id) = (self.node.0, context.0);
+        let own = self.service.reads.remove(&id).is_some();
+        if own || self.service.asked.remove(&id).is_some() {
+            return Ok(()); // it was a read, which cannot run at this member
+        }
+        if self.service.void.remove(&id).is_some() {
+            if let Decision::Rejected(_) = decision {
+                return Ok(());
+            }
+            let evidence = format!("node {node}: {id}, behind one that was refused, {decision:?}");
+            return violated("a proposal after a refused one is refused", evidence);
+        }
+        let current = self.service.outstanding.remove(&id);
+        if current.is_none() && self.service.lapsed.remove(&id).is_none() {
+            let evidence = format!("node {node}: {id} {decision:?}, which is not under way");
+            return violated("a proposal has one outcome", evidence);
+        }
+        let (Some(asked), Some(proposer)) = (current, self.service.proposer.as_mut()) else {
+            return Ok(());
+        };
+        match decision {
+            Decision::Rejected(Refusal::Full | Refusal::Reconfiguring) => {
+                self.service.turn_back(asked);
+                scene.notices.push(Notice::Refused);
+                Ok(())
+            }
+            Decision::Rejected(Refusal::OutOfOrder) if !proposer.refused => {
+                let evidence = format!("node {node}: {id}");
+                violated("a proposal at the next zxid is accepted", evidence)
+            }
+            Decision::Rejected(_) => {
+                proposer.refused = true;
+                Ok(())
+            }
+            Decision::Unknown => Ok(()),
+        }
+    }
+
+    fn ready<S: Subject<Engine = E>>(
+        &mut self,
+        context: Context,
+        at_least: Zxid,
+        scene: &mut Scene<'_, S>,
+    ) -> Step {
+        if let Some(to) = self.service.asked.remove(&context.0) {
+            let body = [at_least.0.to_be_bytes(), context.0.to_be_bytes()].concat();
+            let letter = scene.subject.letter(Letter::Answer, body.into());
+            self.inputs.push_back(Input::Answer { to, letter });
+            return Ok(());
+        }
+        let Some(read) = self.service.reads.get_mut(&context.0).filter(|r| r.ready.is_none())
+        else {
+            let evidence = format!("node {}: {context:?}", self.node.0);
+            return violated("a read is ready once", evidence);
+        };
+        if read.level == ReadLevel::Linearizable && at_least < read.bound {
+            let evidence = format!(
+                "node {}: read {} may run at {at_least}, {} was decided before",
+                self.node.0, context.0, read.bound
+            );
+            return violated("a read sees what was decided before", evidence);
+        }
+        read.ready = Some(at_least);
+        self.finish_reads(scene);
+        Ok(())
+    }
+
+    pub(crate) fn finish_reads<S>(&mut self, scene: &mut Scene<'_, S>) {
+        let last = self.state.last;
+        self.service.reads.retain(|id, read| {
+            // A zxid with counter 0 is the beginning of a period, and no entry: a member that has
+            // the view has applied all before it.
+            let is_here = |at_least: Zxid| at_least <= last || at_least.counter() == 0;
+            let done = read.ready.is_some_and(is_here);
+            if done {
+                scene.notices.push(Notice::ReadDone { id: *id });
+            }
+            !done
+        });
+    }
+}
+
+/// Makes the next proposal of a primary, with the number of the request and `more` as its content.
+fn proposal<S: Subject>(
+    subject: &S,
+    proposer: &mut Proposer,
+    outstanding: &mut BTreeMap<u64, Asked>,
+    (id, more): (u64, &[u8]),
+) -> Proposal {
+    let (at, before) = (proposer.last.next(), proposer.work);
+    let bytes = payload::write(id, before, more);
+    (proposer.last, proposer.work) = (at, at);
+    outstanding.insert(id, Asked { at, before });
+    Proposal { context: Context(id), at, item: subject.item(at, bytes.into()) }
+}

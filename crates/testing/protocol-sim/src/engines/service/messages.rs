@@ -1,0 +1,85 @@
+//! What services send each other through their engines: requests, answers and heartbeats.
+
+use crate::engines::host::{Host, Scene};
+use crate::engines::judge::{Step, violated};
+use crate::engines::payload;
+use crate::engines::subject::{Letter, Subject};
+use base::{Machine, Zxid};
+use broadcast::{Context, Input, LinkId, Output, ReadLevel};
+use bytes::Bytes;
+
+impl<E: Machine<Input = Input, Output = Output>> Host<E> {
+    /// Handles a replica's request for a read or an entry. The latter is answered at once.
+    pub(super) fn forwarded<S: Subject<Engine = E>>(
+        &mut self,
+        from: LinkId,
+        letter: &Bytes,
+        scene: &mut Scene<'_, S>,
+    ) {
+        let Some(body) = scene.subject.body(letter) else { return };
+        let Some(id) = payload::word(&body, 0) else { return };
+        if let Some(linearizable) = body.get(8) {
+            self.service.asked.insert(id, from);
+            let level = match linearizable {
+                0 => ReadLevel::Proposed,
+                _ => ReadLevel::Linearizable,
+            };
+            self.inputs.push_back(Input::ReadRequested { context: Context(id), level });
+            return;
+        }
+        if let Some(input) = self.service.propose(scene.subject, &[id]) {
+            self.inputs.push_back(input);
+        }
+        let seen = Bytes::copy_from_slice(&self.state.last.0.to_be_bytes());
+        let letter = scene.subject.letter(Letter::Answer, seen);
+        self.inputs.push_back(Input::Answer { to: from, letter });
+    }
+
+    /// Handles an answer of the primary's service, which must keep its order among the deliveries.
+    pub(super) fn answered<S: Subject<Engine = E>>(
+        &mut self,
+        letter: &Bytes,
+        scene: &mut Scene<'_, S>,
+    ) -> Step {
+        let body = scene.subject.body(letter).unwrap_or_default();
+        let Some(seen) = payload::word(&body, 0) else {
+            return violated("messages arrive as they were sent", format!("{letter:?}"));
+        };
+        let seen = Zxid(seen as i64);
+        if let Some(id) = payload::word(&body, 8) {
+            let is_open = self.service.reads.contains_key(&id);
+            return if is_open { self.ready(Context(id), seen, scene) } else { Ok(()) };
+        }
+        if seen <= self.state.last {
+            return Ok(());
+        }
+        let (node, has) = (self.node.0, self.state.last);
+        let evidence = format!("node {node} has {has}, the primary wrote behind {seen}");
+        violated("messages keep their order among the deliveries", evidence)
+    }
+
+    pub(crate) fn heartbeat<S: Subject<Engine = E>>(
+        &mut self,
+        link: LinkId,
+        scene: &mut Scene<'_, S>,
+    ) {
+        let letter = scene.subject.letter(Letter::Heartbeat, Bytes::from_static(&HEARTBEAT[..]));
+        self.inputs.push_back(Input::Heartbeat { link, letter });
+    }
+}
+
+/// Checks a heartbeat that has come. A follower adds those of the observers behind it to its own.
+pub(super) fn heard<S: Subject>(subject: &S, letter: &Bytes) -> Step {
+    match subject.body(letter) {
+        Some(body) if is_made_of(&body, HEARTBEAT) => Ok(()),
+        other => violated("messages arrive as they were sent", format!("{other:?}")),
+    }
+}
+
+/// Whether the body consists of one or more copies of `one`.
+fn is_made_of(body: &[u8], one: &[u8]) -> bool {
+    !body.is_empty() && body.chunks(one.len()).all(|chunk| chunk == one)
+}
+
+/// The content of every heartbeat.
+const HEARTBEAT: &[u8; 24] = b"a sign of life, at last.";

@@ -1,0 +1,61 @@
+//! Runs of Paxos that are correct although they converge late.
+
+use super::PaxosSubject;
+use crate::engines::events::World;
+use crate::engines::options::Options;
+use crate::engines::subject::{Setup, Subject};
+use base::{NodeId, Rng};
+use std::time::Duration;
+
+/// Three voters under load, without faults.
+fn options() -> Options {
+    let voters = (1..=3).map(NodeId).collect();
+    let setup = Setup { voters, observers: vec![], groups: vec![], spares: vec![], changes: false };
+    Options {
+        setup,
+        duration: Duration::from_secs(30),
+        strikes: Vec::new(),
+        latency: Duration::from_millis(1),
+        sync: Duration::from_millis(100),
+        cuts: 0,
+        think: Duration::from_millis(50),
+        burst: 16,
+        window: 100,
+        reads: 0,
+        checkpoint: Duration::ZERO,
+        kept: 1,
+        core_only: false,
+    }
+}
+
+/// With a write quorum of one the followers do not slow the leader down. They take one entry for
+/// each sync, so they lag by far more than they can write within the usual bound.
+#[test]
+fn followers_get_the_time_to_work_off_a_backlog() {
+    let options = options();
+    let mut subject = PaxosSubject { accept: 1, ..PaxosSubject::small(&options.setup) };
+    (subject.limits.inflight_max, subject.limits.recent_entries) = (1, 100_000);
+    let (bound, duration) = (subject.settles_within(), options.duration);
+    let report = World::new(subject, options, Rng::new(0), 0).run(0);
+    assert!(report.violation.is_none(), "{:?}", report.violation);
+    assert!(report.counts.simulated > duration + bound * 2, "the backlog is too short");
+}
+
+#[test]
+fn an_ensemble_has_converged_only_when_the_preferred_voter_leads()
+-> Result<(), crate::engines::Violation> {
+    let options = Options { sync: Duration::from_millis(1), burst: 1, ..options() };
+    let subject = PaxosSubject { has_priorities: true, ..PaxosSubject::small(&options.setup) };
+    let mut world = World::new(subject, options, Rng::new(0), 0);
+    let (all, wait) = ([0, 1, 2], Duration::from_secs(5));
+    world.run_until(world.now + wait)?;
+    assert_eq!(world.primary(), Some(0));
+    assert!(!world.awaits_hand_over(&all));
+
+    world.net.block(&[(0, 1), (1, 0), (0, 2), (2, 0)]);
+    world.run_until(world.now + wait)?;
+    assert_eq!(world.primary(), Some(1));
+    assert!(world.awaits_hand_over(&all));
+    assert!(!world.awaits_hand_over(&[1, 2]), "the preferred voter is not in the core");
+    Ok(())
+}

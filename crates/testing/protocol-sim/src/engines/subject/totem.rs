@@ -1,0 +1,151 @@
+//! Totem's replica as a subject of the simulator.
+//!
+//! Its members stay the same here. They follow a change only some entries behind the one that names
+//! it, and the judge counts quorums from that entry on.
+
+use super::raft::{configuration, named, usual_limits};
+use crate::engines::disk::Durable;
+use crate::engines::subject::{Registers, Setup, Subject};
+use base::{NodeId, Rng, Time, Zxid};
+use broadcast::{Order, Output};
+use raft::{Configuration, Limits, PEERS};
+use std::collections::BTreeMap;
+use std::time::Duration;
+use totem::Timing;
+use totem::replica::{self, Config, EPOCH, HISTORY, RING, Replica};
+
+/// The engine with the parameters that a seed has drawn.
+#[derive(Clone, Debug)]
+pub struct TotemSubject {
+    stores_identity: bool,
+    initial: Configuration,
+    limits: Limits,
+    /// The largest packet and the window, in bytes.
+    sizes: (usize, usize),
+}
+
+impl Subject for TotemSubject {
+    type Engine = Replica;
+    const NAME: &'static str = "totem";
+    const ORDER: Order = Order::Requests;
+    /// An entry that was never decided can be replaced by another one with the same zxid.
+    const UNIQUE_PLACES: bool = false;
+    const SAYS_FAREWELL: bool = true;
+    const READMITS: bool = true;
+
+    fn draw(setup: &Setup, rng: &mut Rng) -> TotemSubject {
+        let election_timeout = Duration::from_millis(*rng.pick(&[200, 800, 2000]));
+        let limits = Limits {
+            election_timeout,
+            heartbeat: election_timeout / *rng.pick(&[4, 10]),
+            connect_retry: election_timeout / 10,
+            opening: election_timeout * 4,
+            snapshot_patience: election_timeout * 10,
+            append_size_max: *rng.pick(&[1, 300, 1 << 20]),
+            recent_entries: *rng.pick(&[1, 3, 20, 500]),
+            ..Limits::default()
+        };
+        let sizes = *rng.pick(&[(400, 4000), (1344, 128 << 10), USUAL_SIZES]);
+        TotemSubject {
+            stores_identity: !rng.one_in(3),
+            initial: configuration(setup),
+            limits,
+            sizes,
+        }
+    }
+
+    fn stores_identity(&self) -> bool {
+        self.stores_identity
+    }
+
+    fn usual(setup: &Setup) -> TotemSubject {
+        TotemSubject {
+            stores_identity: true,
+            initial: configuration(setup),
+            limits: usual_limits(),
+            sizes: USUAL_SIZES,
+        }
+    }
+
+    fn recover(
+        &self,
+        node: NodeId,
+        durable: &Durable,
+        now: Time,
+        rng: &mut Rng,
+        out: &mut Vec<Output>,
+    ) -> Replica {
+        let mut config = Config::new(
+            node,
+            1,
+            durable.listed.as_ref().map_or_else(|| self.initial.clone(), named),
+        );
+        (config.limits, config.timing) = (self.limits, Timing::of(self.patience()));
+        (config.sizes.datagram, config.sizes.window) = self.sizes;
+        config.listen = [Setup::address(node, PEERS)].into();
+        if self.stores_identity {
+            let log = durable.journal(self.replayed(durable));
+            return Replica::open(config, log, BTreeMap::new(), rng.fork(), now, out)
+                .expect("the simulated disk does not damage data");
+        }
+        let register = |name| durable.registers.get(name).copied().unwrap_or(0);
+        let found = replica::Durable {
+            ring: register(RING),
+            epoch: register(EPOCH),
+            history: register(HISTORY).cast_unsigned(),
+            bases: durable.bases.clone(),
+            slots: durable.slots.clone(),
+            applied: self.replayed(durable),
+            is_lost: durable.lost,
+        };
+        Replica::recover(config, found, BTreeMap::new(), rng.fork(), now, out)
+            .expect("the simulated disk does not damage data")
+    }
+
+    fn has_withdrawn(engine: &mut Replica) -> bool {
+        engine.take_warning().is_some()
+    }
+
+    /// The time after which the token is lost, as a server has it.
+    fn patience(&self) -> Duration {
+        self.limits.election_timeout / 2
+    }
+
+    fn frames_per_unit(&self, members: u64) -> u64 {
+        // With each heartbeat, a member reports its live sessions in the ring. Like any message,
+        // the report goes to all members, and each of them tells all others when it has stored it.
+        let reports = self.patience().div_duration_f64(self.limits.heartbeat).ceil();
+        super::QUIET_FRAMES + reports as u64 * members * members
+    }
+
+    /// A member that has held the others up is kept out for a quarter of this.
+    fn settles_within(&self) -> Duration {
+        self.patience() * 200
+    }
+
+    /// The log does not say which of its entries are decided, so the state begins as its snapshot.
+    fn replayed(&self, durable: &Durable) -> Zxid {
+        durable.snapshot.map_or(Zxid::ZERO, |(at, _)| at)
+    }
+
+    /// A ring takes the history of the latest epoch, and of these the longest.
+    fn rank(&self, registers: &Registers, last: Zxid) -> Option<(i64, Zxid)> {
+        Some((epoch(registers), last))
+    }
+
+    fn periods(&self, registers: &Registers) -> Option<(i64, i64)> {
+        Some((epoch(registers), epoch(registers)))
+    }
+
+    fn describe(&self) -> String {
+        let identity = self.stores_identity;
+        format!("{:?} packet and window {:?} identity {identity}", self.limits, self.sizes)
+    }
+}
+
+fn epoch(registers: &Registers) -> i64 {
+    registers.get(EPOCH).copied().unwrap_or(0)
+}
+
+/// Those of a ring that connections carry.
+const USUAL_SIZES: (usize, usize) = (64 << 10, 4 << 20);

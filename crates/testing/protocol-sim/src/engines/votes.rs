@@ -1,0 +1,162 @@
+//! The log of a member that votes slot by slot, and writes a slot again when it votes in a later
+//! ballot: Paxos.
+//!
+//! Checkers read these votes by code of their own. They know a member's log as the items to which it
+//! leads, without those that are void: an item whose slot before holds another proposer's value.
+
+use crate::engines::disk::{Image, Logged};
+use base::Zxid;
+use broadcast::{Base, Item, Slot, SlotKind};
+use bytes::Bytes;
+use sim_kit::hash::hash_bytes;
+use std::collections::{BTreeMap, VecDeque};
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Vote {
+    /// The ballot in which the value was proposed first, as a number.
+    origin: u64,
+    kind: u8,
+    at: Zxid,
+    item: Item,
+    /// The proposer of the value, unless it is void, and the last item up to this slot.
+    after: (Option<u64>, Zxid),
+}
+
+/// An item that counts: the number of its proposer's ballot, its zxid, and its bytes.
+pub type Counted = (u64, Zxid, Item);
+
+/// The votes of a member by slot, behind the slot with which its log begins.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Votes {
+    slots: BTreeMap<u64, Vote>,
+    root: u64,
+    /// What the order has come to there.
+    begins: (Option<u64>, Zxid),
+    /// The slots whose items count.
+    counted: VecDeque<u64>,
+}
+
+impl Votes {
+    /// The last slot that the log holds.
+    #[must_use]
+    pub fn last(&self) -> u64 {
+        self.slots.last_key_value().map_or(self.root, |(slot, _)| *slot)
+    }
+
+    /// How many items count.
+    #[must_use]
+    pub fn count(&self) -> usize {
+        self.counted.len()
+    }
+
+    /// Takes a record. Returns how many of the items that count are as before, and those behind
+    /// them.
+    pub fn take(&mut self, slot: &Slot) -> (usize, Vec<Counted>) {
+        if slot.kind != SlotKind::Control {
+            return (self.counted.len(), Vec::new());
+        }
+        let (first, run) = read_run(&slot.body);
+        for (slot, vote) in (first..).zip(run) {
+            if slot > self.root {
+                self.slots.insert(slot, vote);
+            }
+        }
+        self.evaluate(first)
+    }
+
+    /// The log begins at this base. Returns the items that count behind it.
+    pub fn begin(&mut self, base: &Base) -> Vec<Counted> {
+        let state = &base.configuration;
+        self.root = word(state, 1);
+        let origin = (state[0] != 0).then(|| ballot(word(state, 9), word(state, 17)));
+        self.begins = (origin, base.at);
+        self.slots = self.slots.split_off(&(self.root + 1));
+        self.evaluate(0).1
+    }
+
+    /// Works out again which items count from this slot on.
+    fn evaluate(&mut self, from: u64) -> (usize, Vec<Counted>) {
+        while self.counted.pop_back_if(|slot| *slot >= from).is_some() {}
+        let same = self.counted.len();
+        let mut next = from.max(self.root + 1);
+        let before = self.slots.get(&(next - 1)).map(|vote| vote.after);
+        let (mut after, mut new) = (before.unwrap_or(self.begins), Vec::new());
+        while let Some(vote) = self.slots.get_mut(&next) {
+            let (before, at) = after;
+            let follows = before == Some(vote.origin);
+            let is_item = vote.kind == ITEM;
+            let counts = vote.kind == NO_OP || follows && (!is_item || vote.at.0 == at.0 + 1);
+            after = (counts.then_some(vote.origin), at);
+            if counts && is_item {
+                after.1 = vote.at;
+                self.counted.push_back(next);
+                new.push((vote.origin, vote.at, vote.item.clone()));
+            }
+            vote.after = after;
+            next += 1;
+        }
+        (same, new)
+    }
+}
+
+impl Image {
+    /// Takes a record of votes. Returns how many entries of the history are as before.
+    pub(crate) fn vote(&mut self, slot: &Slot) -> usize {
+        let Some(votes) = &mut self.votes else { return self.entries.len() };
+        let (same, new) = votes.take(slot);
+        self.entries.truncate(same);
+        self.extend(new);
+        same
+    }
+
+    /// The log begins at this base.
+    pub(crate) fn begin_votes(&mut self, base: &Base) {
+        let chain = self.entries.iter().find(|entry| entry.at == base.at).map(|entry| entry.chain);
+        self.purged = (base.at, chain.unwrap_or(self.purged.1));
+        let Some(votes) = &mut self.votes else { return };
+        let new = votes.begin(base);
+        self.entries.clear();
+        self.extend(new);
+    }
+
+    fn extend(&mut self, new: Vec<Counted>) {
+        let mut chain = self.tip().1;
+        for (_, at, item) in new {
+            chain = chain.then(at, hash_bytes(&item));
+            self.entries.push_back(Logged { at, item, chain });
+        }
+    }
+}
+
+/// A number for each ballot, in their order. Nodes have small numbers here.
+#[must_use]
+pub fn ballot(round: u64, node: u64) -> u64 {
+    round << 8 | node
+}
+
+fn word(bytes: &[u8], at: usize) -> u64 {
+    u64::from_le_bytes(bytes[at..at + 8].try_into().expect("eight bytes"))
+}
+
+/// Reads votes for consecutive slots, as `docs/internals/journal.md` describes them.
+fn read_run(bytes: &Bytes) -> (u64, Vec<Vote>) {
+    let own = ballot(word(bytes, 0), word(bytes, 8));
+    let (first, mut at, mut votes) = (word(bytes, 16), 24, Vec::new());
+    while at < bytes.len() {
+        let (kind, zxid) = (bytes[at], Zxid(word(bytes, at + 1).cast_signed()));
+        at += 9;
+        let mut origin = own;
+        if kind & 0x80 != 0 {
+            origin = ballot(word(bytes, at), word(bytes, at + 8));
+            at += 16;
+        }
+        let len = u32::from_le_bytes(bytes[at..at + 4].try_into().expect("four bytes")) as usize;
+        let item = bytes.slice(at + 4..at + 4 + len);
+        at += 4 + len;
+        votes.push(Vote { origin, kind: kind & 0x7f, at: zxid, item, after: (None, Zxid::ZERO) });
+    }
+    (first, votes)
+}
+
+const NO_OP: u8 = 0;
+const ITEM: u8 = 1;

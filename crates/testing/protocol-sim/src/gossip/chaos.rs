@@ -1,0 +1,174 @@
+//! Faults, and when they end.
+
+use crate::gossip::host::Power;
+use crate::gossip::judge::Judge;
+use crate::gossip::swarm::Swarm;
+use base::{Rng, Time};
+use sim_kit::chance::{between, log_uniform};
+use sim_kit::partition::Cut;
+use std::collections::BTreeSet;
+use std::time::Duration;
+use swim::Input;
+
+/// What can happen to a cluster, good or bad.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Fault {
+    Exit,
+    PowerCut,
+    Stall,
+    Bursts,
+    Loss,
+    Disorder,
+    Partition,
+    Deafness,
+    ClockJump,
+    Leave,
+    Describe,
+    Spread,
+}
+
+pub(crate) const FAULTS: [Fault; 12] = [
+    Fault::Exit,
+    Fault::PowerCut,
+    Fault::Stall,
+    Fault::Bursts,
+    Fault::Loss,
+    Fault::Disorder,
+    Fault::Partition,
+    Fault::Deafness,
+    Fault::ClockJump,
+    Fault::Leave,
+    Fault::Describe,
+    Fault::Spread,
+];
+
+/// What ends a fault.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Mend {
+    /// A member starts again, and may still know others.
+    Start(usize, bool),
+    Unblock,
+    Hear,
+    KeepDatagrams,
+    Order,
+    /// A member that works in bursts stalls again, so many times.
+    StallAgain(usize, u32),
+}
+
+/// The hosts that each member asks first. They always start again.
+pub(crate) const SEEDS: [usize; 2] = [0, 1];
+
+/// How long a fault lasts: from moments to far beyond each timer.
+fn lasts(rng: &mut Rng) -> Duration {
+    Duration::from_millis(log_uniform(rng, 50, 30_000))
+}
+
+/// Lets a fault happen. Returns what will end it, and when.
+pub(crate) fn strike(
+    swarm: &mut Swarm,
+    judge: &mut Judge,
+    fault: Fault,
+    seed: u64,
+) -> Option<(Time, Mend)> {
+    let mut rng = Rng::new(seed);
+    let host = rng.below(swarm.hosts.len() as u64) as usize;
+    let until = swarm.now + lasts(&mut rng);
+    let everybody = |judge: &mut Judge, swarm: &Swarm| {
+        (0..swarm.hosts.len()).for_each(|host| judge.disturb(host, until));
+    };
+    match fault {
+        Fault::Exit | Fault::PowerCut if swarm.hosts[host].swim.is_some() => {
+            let power = if fault == Fault::Exit { Power::NoProcess } else { Power::Off };
+            swarm.stop(host, power);
+            judge.disturb(host, until);
+            Some((until, Mend::Start(host, rng.one_in(2))))
+        }
+        Fault::Stall => {
+            swarm.stall(host, until.since(swarm.now));
+            judge.disturb(host, until);
+            None
+        }
+        Fault::Bursts => Some((swarm.now, Mend::StallAgain(host, rng.between(2, 30) as u32))),
+        Fault::Loss => {
+            swarm.net.loss = log_uniform(&mut rng, 10, 500);
+            // The defaults must stand this much.
+            if swarm.net.loss > 50 {
+                everybody(judge, swarm);
+            }
+            Some((until, Mend::KeepDatagrams))
+        }
+        Fault::Disorder => {
+            swarm.net.jitter = Duration::from_micros(log_uniform(&mut rng, 1_000, 40_000));
+            swarm.net.doubled = rng.between(0, 300);
+            Some((until, Mend::Order))
+        }
+        Fault::Partition => {
+            let cuts =
+                [Cut::Isolate, Cut::Halves, Cut::Bridge, Cut::Ring, Cut::OneWay, Cut::OneLink];
+            let count = swarm.hosts.len();
+            swarm.net.blocked.extend(rng.pick(&cuts).pairs(count, host, 0, &mut rng));
+            everybody(judge, swarm);
+            Some((until, Mend::Unblock))
+        }
+        Fault::Deafness => {
+            let other = rng.below(swarm.hosts.len() as u64) as usize;
+            swarm.net.deaf.extend([(host, other), (other, host)]);
+            everybody(judge, swarm);
+            Some((until, Mend::Hear))
+        }
+        Fault::ClockJump => {
+            let ahead = between(&mut rng, Duration::from_millis(1), Duration::from_secs(100));
+            let now = swarm.now;
+            swarm.hosts[host].jump(now, ahead);
+            None
+        }
+        Fault::Leave if swarm.hosts[host].is_running() => {
+            judge.disturb(host, until);
+            swarm.give(host, Input::Leave);
+            // Otherwise it would start again before it has gone.
+            let until = until.max(swarm.now + Duration::from_secs(2));
+            Some((until, Mend::Start(host, rng.one_in(2))))
+        }
+        Fault::Describe if swarm.hosts[host].is_running() => {
+            swarm.give(host, Input::Describe(format!("{seed}").into()));
+            None
+        }
+        Fault::Spread if swarm.hosts[host].is_running() => {
+            let subject = rng.below(3);
+            swarm.give(host, Input::Spread { subject, bytes: format!("{seed}").into() });
+            None
+        }
+        Fault::Exit | Fault::PowerCut | Fault::Leave | Fault::Describe | Fault::Spread => None,
+    }
+}
+
+/// Ends a fault. Some begin again.
+pub(crate) fn mend(swarm: &mut Swarm, judge: &mut Judge, mend: Mend) -> Option<(Time, Mend)> {
+    match mend {
+        Mend::Start(host, remembers) => {
+            if swarm.hosts[host].swim.is_none() {
+                let stored = swarm.hosts[host].stored.1.clone();
+                swarm.start(host, &SEEDS);
+                if remembers {
+                    swarm.give(host, Input::Remember(stored));
+                }
+            }
+        }
+        Mend::Unblock => swarm.net.blocked = BTreeSet::new(),
+        Mend::Hear => swarm.net.deaf = BTreeSet::new(),
+        Mend::KeepDatagrams => swarm.net.loss = 0,
+        Mend::Order => {
+            let calm = crate::gossip::net::Net::default();
+            (swarm.net.jitter, swarm.net.doubled) = (calm.jitter, 0);
+        }
+        Mend::StallAgain(host, times) => {
+            let time = Duration::from_millis(swarm.rng.between(20, 900));
+            let pause = Duration::from_millis(swarm.rng.between(1, 300));
+            swarm.stall(host, time);
+            judge.disturb(host, swarm.now + time);
+            let next = Mend::StallAgain(host, times.checked_sub(1)?);
+            return Some((swarm.now + time + pause, next));
+        }
+    }
+    None
+}

@@ -1,0 +1,121 @@
+//! A host with one member on it, which may stall, crash and start again.
+
+use base::{Rng, Time};
+use bytes::Bytes;
+use sim_kit::clock::Clock;
+use std::collections::VecDeque;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+use std::time::Duration;
+use swim::{Config, Input, Record, State, Swim};
+
+/// How a host is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Power {
+    /// The process runs.
+    Running,
+    /// The process is there and does nothing until then.
+    Stalled(Time),
+    /// The process is gone. The host refuses connections.
+    NoProcess,
+    /// The host is gone.
+    Off,
+}
+
+/// A host and its member.
+#[derive(Debug)]
+pub struct Host {
+    /// The member's name.
+    pub name: String,
+    /// How the host is.
+    pub power: Power,
+    /// The member, while it runs.
+    pub swim: Option<Swim>,
+    /// Counts the starts: what was meant for an earlier process does not reach this one.
+    pub life: u32,
+    /// What the member has stored: its generation, and whom it knew.
+    pub stored: (u64, Vec<Arc<Record>>),
+    /// What came while the process stalled.
+    pub inbox: VecDeque<Input>,
+    /// What the process takes for the time.
+    pub clock: Clock,
+    /// The time for which the world will wake it.
+    pub wakes_at: Option<Time>,
+}
+
+/// The address of a host.
+#[must_use]
+pub fn address(host: usize) -> SocketAddr {
+    let [_, a, b, c] = (host as u32).to_be_bytes();
+    SocketAddr::new(IpAddr::V4(Ipv4Addr::new(10, a, b, c)), PORT)
+}
+
+/// The host that has an address.
+#[must_use]
+pub fn host_at(address: SocketAddr) -> Option<usize> {
+    match address.ip() {
+        IpAddr::V4(ip) if ip.octets()[0] == 10 => {
+            let [_, a, b, c] = ip.octets();
+            Some(u32::from_be_bytes([0, a, b, c]) as usize)
+        }
+        IpAddr::V4(_) | IpAddr::V6(_) => None,
+    }
+}
+
+const PORT: u16 = 7946;
+
+impl Host {
+    /// A host whose member has not started.
+    #[must_use]
+    pub fn new(name: String) -> Host {
+        Host {
+            name,
+            power: Power::NoProcess,
+            swim: None,
+            life: 0,
+            stored: (0, Vec::new()),
+            inbox: VecDeque::new(),
+            clock: Clock::default(),
+            wakes_at: None,
+        }
+    }
+
+    /// Whether the process runs and does not stall.
+    #[must_use]
+    pub fn is_running(&self) -> bool {
+        self.power == Power::Running
+    }
+
+    /// Starts the member. It knows nobody, whatever was stored.
+    pub fn start(&mut self, now: Time, at: usize, config: Config, rng: Rng) {
+        let record = Record {
+            name: self.name.as_str().into(),
+            address: address(at),
+            generation: self.stored.0 + 1,
+            incarnation: 0,
+            meta: Bytes::new(),
+        };
+        self.stored.0 = record.generation;
+        self.swim = Some(Swim::new(config, record, rng, self.clock.local(now)));
+        self.power = Power::Running;
+        self.life += 1;
+        self.inbox.clear();
+        self.wakes_at = None;
+    }
+
+    /// Ends the process, or the whole host.
+    pub fn stop(&mut self, power: Power) {
+        if let Some(swim) = self.swim.take() {
+            let living = swim.members().filter(|seen| seen.state == State::Alive);
+            self.stored = (swim.me().generation, living.map(|seen| seen.record).collect());
+        }
+        self.power = power;
+        self.inbox.clear();
+        self.wakes_at = None;
+    }
+
+    /// Lets the clock jump ahead.
+    pub fn jump(&mut self, now: Time, ahead: Duration) {
+        self.clock.jump(now, ahead);
+    }
+}

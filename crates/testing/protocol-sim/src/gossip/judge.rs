@@ -1,0 +1,137 @@
+//! What must hold at each moment. The names are those of the invariants in
+//! `docs/protocols/swim.md`.
+
+use crate::gossip::swarm::{Said, Swarm, Told};
+use base::Time;
+use std::collections::BTreeMap;
+use std::time::Duration;
+use swim::{DATAGRAM_MAX, Event, Name, SEAL_MAX, State};
+
+/// What a member believed of another when it was last looked at.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Belief {
+    version: (u64, u32),
+    state: State,
+    is_private: bool,
+}
+
+/// Looks at the members after each input.
+#[derive(Debug, Default)]
+pub(crate) struct Judge {
+    /// What each host's process believed, and which life of it.
+    beliefs: BTreeMap<usize, (u32, BTreeMap<Name, Belief>)>,
+    /// What each member has said of itself at most.
+    own: BTreeMap<Name, (u64, u32)>,
+    /// Who has heard which rumour in which life.
+    heard: BTreeMap<(usize, u32, Vec<u8>), u32>,
+    /// Until when a host was disturbed, or something between it and others.
+    disturbed: BTreeMap<usize, Time>,
+    /// Whether members forget who has left, in this run. They may then hear of it again.
+    pub(crate) forgets: bool,
+    pub(crate) breach: Option<String>,
+}
+
+/// Who was not disturbed for this long must not be taken for dead: suspicions of a process that
+/// stalls last 15 s at most.
+const CALM: Duration = Duration::from_secs(20);
+
+impl Judge {
+    /// Something happens to a host until then.
+    pub(crate) fn disturb(&mut self, host: usize, until: Time) {
+        let known = self.disturbed.entry(host).or_default();
+        *known = until.max(*known);
+    }
+
+    fn is_calm(&self, now: Time, host: usize) -> bool {
+        self.disturbed.get(&host).is_none_or(|until| now.since(*until) > CALM)
+    }
+
+    fn breaks(&mut self, now: Time, what: String) {
+        let at = now.as_millis();
+        self.breach.get_or_insert_with(|| format!("{what}, at {at} ms"));
+    }
+
+    /// Looks at all members that have had an input.
+    pub(crate) fn look(&mut self, swarm: &mut Swarm) {
+        let mut touched = swarm.touched.as_mut().map(std::mem::take).unwrap_or_default();
+        touched.sort_unstable();
+        touched.dedup();
+        for host in touched {
+            self.look_at(swarm, host);
+        }
+        if swarm.traffic.largest > DATAGRAM_MAX - SEAL_MAX {
+            self.breaks(swarm.now, format!("G6: a datagram of {} bytes", swarm.traffic.largest));
+        }
+        for said in std::mem::take(&mut swarm.said) {
+            self.listen(swarm, &said);
+        }
+    }
+
+    fn look_at(&mut self, swarm: &Swarm, host: usize) {
+        let Some(swim) = &swarm.hosts[host].swim else { return };
+        let (now, me, life) = (swarm.now, swim.me(), swarm.hosts[host].life);
+        let own = self.own.entry(me.name.clone()).or_default();
+        *own = (*own).max((me.generation, me.incarnation));
+        if swim.local_health() > 8 {
+            self.breaks(now, format!("G17: health {}", swim.local_health()));
+        }
+        let before = self.beliefs.remove(&host).filter(|(known, _)| *known == life);
+        let before = before.map(|(_, beliefs)| beliefs).unwrap_or_default();
+        let mut beliefs = BTreeMap::new();
+        for seen in swim.members() {
+            let version = (seen.record.generation, seen.record.incarnation);
+            let belief = Belief { version, state: seen.state, is_private: seen.is_private };
+            let name = &seen.record.name;
+            let before = before.get(name).filter(|b| b.state != State::Left || !self.forgets);
+            if let Some(before) = before.filter(|before| goes_back(before, &belief)) {
+                let what = format!("G1: {} believed {before:?} of {name}", me.name);
+                self.breaks(now, format!("{what}, and now {belief:?}"));
+            }
+            if self.own.get(name).is_none_or(|own| *own < version) {
+                self.breaks(now, format!("G2: {} knows {name} in {version:?}", me.name));
+            }
+            beliefs.insert(name.clone(), belief);
+        }
+        for (name, before) in before.iter().filter(|(name, _)| !beliefs.contains_key(*name)) {
+            if before.state.is_living() {
+                self.breaks(now, format!("G1: {} has forgotten {name}", me.name));
+            }
+        }
+        self.beliefs.insert(host, (life, beliefs));
+    }
+
+    fn listen(&mut self, swarm: &Swarm, said: &Said) {
+        match &said.what {
+            Told::Event(Event::Failed(name)) => {
+                let subject = swarm.hosts.iter().position(|host| *host.name == **name);
+                let lives = subject.is_some_and(|subject| {
+                    swarm.hosts[subject].is_running() && self.is_calm(said.at, subject)
+                });
+                if lives && self.is_calm(said.at, said.by) {
+                    self.breaks(said.at, format!("G3: {} takes {name} for dead", said.by));
+                }
+            }
+            Told::Heard(bytes) => {
+                let key = (said.by, swarm.hosts[said.by].life, bytes.to_vec());
+                let times = self.heard.entry(key).or_default();
+                *times += 1;
+                if *times > 1 {
+                    self.breaks(said.at, format!("{} has heard {bytes:?} again", said.by));
+                }
+            }
+            Told::Event(_) | Told::Gone | Told::Answered(..) => {}
+        }
+    }
+
+    /// How many members have heard a rumour.
+    pub(crate) fn heard(&self, rumour: &[u8]) -> usize {
+        self.heard.keys().filter(|(_, _, bytes)| bytes == rumour).count()
+    }
+}
+
+/// Whether a belief is older than the one before. What a member found while it heard nobody does not
+/// bind it.
+fn goes_back(before: &Belief, after: &Belief) -> bool {
+    let is_free = before.is_private && before.version == after.version;
+    !is_free && (after.version, after.state) < (before.version, before.state)
+}

@@ -1,0 +1,215 @@
+//! Measurements: how soon all know of a change, what a quiet cluster costs, and who is taken for
+//! dead although it lives.
+
+use crate::gossip::host::{Host, Power};
+use crate::gossip::swarm::{Said, Swarm, Told};
+use base::Time;
+use std::collections::BTreeSet;
+use std::fmt::Write;
+use std::time::Duration;
+use swim::{Config, Event, Input};
+
+/// What to measure.
+#[derive(Clone, Copy, Debug)]
+pub struct Measure {
+    /// The number of members.
+    pub members: usize,
+    /// How often each kind of change happens.
+    pub trials: usize,
+    /// So many datagrams of 1,000 are lost, and packets of connections too.
+    pub loss: u64,
+    /// So many members of 100 stall now and then.
+    pub stalling: usize,
+    /// For the random numbers.
+    pub seed: u64,
+}
+
+/// Ethernet carries an IPv4 datagram with headers of 28 bytes.
+const HEADERS: u64 = 28;
+/// How long a quiet cluster is watched.
+const QUIET: Duration = Duration::from_secs(30);
+/// After this time a change counts as never known by those who do not know it.
+const LONGEST: Duration = Duration::from_secs(30);
+/// Members that stall do so for up to this time.
+const STALL: Duration = Duration::from_secs(2);
+
+/// A kind of change.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Change {
+    Join,
+    Describe,
+    Spread,
+    Crash,
+    Exit,
+    Leave,
+}
+
+const CHANGES: [(Change, &str); 6] = [
+    (Change::Join, "a member joins"),
+    (Change::Describe, "a member says something else of itself"),
+    (Change::Spread, "a host's message"),
+    (Change::Crash, "a host crashes"),
+    (Change::Exit, "a process crashes"),
+    (Change::Leave, "a member leaves"),
+];
+
+/// Times until half, 99.9 % and all of the others know of one change, without those that stall.
+type Times = [Option<Duration>; 3];
+
+impl Measure {
+    /// Measures, and returns a table. `cpu` says how much time this process has used.
+    #[must_use]
+    pub fn run(&self, cpu: impl Fn() -> Duration) -> String {
+        let mut text = String::new();
+        let mut watched = Watched::new(self);
+        watched.pass(Duration::from_secs(5));
+        let (before, since) = (watched.swarm.traffic, cpu());
+        watched.pass(QUIET);
+        let (after, used) = (watched.swarm.traffic, cpu() - since);
+        let share = |count: u64| count as f64 / self.members as f64 / QUIET.as_secs_f64();
+        let datagrams = after.datagrams - before.datagrams;
+        let bytes = after.bytes - before.bytes + datagrams * HEADERS;
+        let _ = writeln!(text, "{} members, {} ‰ loss", self.members, self.loss);
+        let _ = writeln!(text, "in a second each member sends, while nothing happens:");
+        let _ = writeln!(text, "  {:8.1} datagrams", share(datagrams));
+        let _ = writeln!(text, "  {:8.1} bytes, with headers", share(bytes));
+        let _ = writeln!(text, "  {:8.1} µs of CPU", share(used.as_nanos() as u64) / 1e3);
+        let _ = writeln!(text, "ms until others know, median and worst of {}:", self.trials);
+        let _ = writeln!(text, "{:40} {:>13} {:>13} {:>13}", "", "50 %", "99.9 %", "100 %");
+        for (change, name) in CHANGES {
+            let times: Vec<Times> = (0..self.trials).map(|_| watched.time(change)).collect();
+            let _ = write!(text, "{name:40}");
+            for part in 0..3 {
+                let mut column: Vec<_> = times.iter().map(|times| times[part]).collect();
+                column.sort_by_key(|time| time.unwrap_or(Duration::MAX));
+                let show = |time: Option<Duration>| {
+                    time.map_or("never".to_owned(), |time| time.as_millis().to_string())
+                };
+                let middle = column.get(column.len() / 2).copied().flatten();
+                let worst = column.last().copied().flatten();
+                let _ = write!(text, " {:>6} {:>6}", show(middle), show(worst));
+            }
+            let _ = writeln!(text);
+        }
+        let seconds = watched.swarm.now.since(watched.began).as_secs();
+        let _ = writeln!(text, "in {seconds} s, of members that lived:");
+        let _ = writeln!(text, "  {:8} suspicions, by anybody first", watched.suspected.len());
+        let _ = writeln!(text, "  {:8} deaths, as all members together saw them", watched.killed);
+        text
+    }
+}
+
+/// A cluster, and what was seen of it.
+struct Watched {
+    swarm: Swarm,
+    began: Time,
+    stalling: usize,
+    /// Members of the living that were suspected, by name and second.
+    suspected: BTreeSet<(String, u64)>,
+    killed: u64,
+    /// Those that have crashed or left.
+    gone: BTreeSet<String>,
+    count: usize,
+}
+
+impl Watched {
+    fn new(measure: &Measure) -> Watched {
+        let mut swarm = Swarm::settled(Config::lan("measure"), measure.members, measure.seed);
+        swarm.net.loss = measure.loss;
+        Watched {
+            began: swarm.now,
+            swarm,
+            stalling: measure.members * measure.stalling / 100,
+            suspected: BTreeSet::new(),
+            killed: 0,
+            gone: BTreeSet::new(),
+            count: 0,
+        }
+    }
+
+    /// Lets time pass, in which some members stall, and returns what was said.
+    fn pass(&mut self, time: Duration) -> Vec<Said> {
+        let until = self.swarm.now + time;
+        while self.swarm.now < until {
+            let step = Duration::from_millis(100).min(until.since(self.swarm.now));
+            // Each of them stalls every ten seconds on average.
+            let turns = self.stalling as u64;
+            if turns > 0 && self.swarm.rng.below(100) < turns {
+                for _ in 0..turns.div_ceil(100) {
+                    let host = self.swarm.rng.below(turns) as usize;
+                    let time = self.swarm.rng.between(0, STALL.as_nanos() as u64);
+                    self.swarm.stall(host, Duration::from_nanos(time));
+                }
+            }
+            self.swarm.run(step);
+        }
+        let said = std::mem::take(&mut self.swarm.said);
+        for said in &said {
+            match &said.what {
+                Told::Event(Event::Suspected { name, .. }) if !self.gone.contains(&**name) => {
+                    let second = said.at.as_millis() / 1000;
+                    self.suspected.insert((name.to_string(), second));
+                }
+                Told::Event(Event::Failed(name)) if !self.gone.contains(&**name) => {
+                    self.killed += 1;
+                }
+                Told::Event(_) | Told::Heard(_) | Told::Gone | Told::Answered(..) => {}
+            }
+        }
+        said
+    }
+
+    /// Makes a change, and measures how long it takes until others know.
+    fn time(&mut self, change: Change) -> Times {
+        self.count += 1;
+        // Changes should not all fall into the same moment between two pings.
+        let pause = self.swarm.rng.between(0, 1_000);
+        self.pass(Duration::from_millis(1_000 + pause));
+        let running: Vec<usize> = self.swarm.running().filter(|h| *h >= self.stalling).collect();
+        let host = *self.swarm.rng.pick(&running);
+        let name = self.swarm.hosts[host].name.clone();
+        let began = self.swarm.now;
+        let expected = match change {
+            Change::Join => self.join(),
+            Change::Describe => {
+                let meta = format!("{}", self.count).into();
+                self.swarm.give(host, Input::Describe(meta));
+                Told::Event(Event::Updated(name.as_str().into()))
+            }
+            Change::Spread => {
+                let bytes = bytes::Bytes::from(format!("rumour {}", self.count));
+                self.swarm.give(host, Input::Spread { subject: 0, bytes: bytes.clone() });
+                Told::Heard(bytes)
+            }
+            Change::Crash | Change::Exit => {
+                self.gone.insert(name.clone());
+                let power = if change == Change::Crash { Power::Off } else { Power::NoProcess };
+                self.swarm.stop(host, power);
+                Told::Event(Event::Failed(name.as_str().into()))
+            }
+            Change::Leave => {
+                self.gone.insert(name.clone());
+                self.swarm.give(host, Input::Leave);
+                Told::Event(Event::Left(name.as_str().into()))
+            }
+        };
+        let others = running.len() - 1 + usize::from(change == Change::Join);
+        let mut times = Vec::new();
+        while times.len() < others && self.swarm.now.since(began) < LONGEST {
+            let said = self.pass(Duration::from_millis(100));
+            let known = said.into_iter().filter(|said| said.what == expected);
+            let known = known.filter(|said| said.by >= self.stalling);
+            times.extend(known.map(|said| said.at.since(began)));
+        }
+        let at = |share: f64| times.get((others as f64 * share).ceil() as usize - 1).copied();
+        [at(0.5), at(0.999), at(1.0)]
+    }
+
+    fn join(&mut self) -> Told {
+        let (host, name) = (self.swarm.hosts.len(), format!("n{}", self.count));
+        let seeds: Vec<usize> = self.swarm.running().take(3).collect();
+        self.swarm.hosts.push(Host::new(name.clone()));
+        self.swarm.start(host, &seeds);
+        Told::Event(Event::Joined(name.as_str().into()))
+    }
+}

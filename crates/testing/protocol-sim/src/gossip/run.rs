@@ -1,0 +1,265 @@
+//! One run by seed: first anything may fail, then all is mended and the members must agree, then
+//! nothing happens and the cluster must be quiet.
+
+use crate::gossip::chaos::{FAULTS, Mend, SEEDS, mend, strike};
+use crate::gossip::host::Power;
+use crate::gossip::judge::Judge;
+use crate::gossip::swarm::{Swarm, Told};
+use base::{Rng, Time};
+use sim_kit::{Ran, strikes};
+use std::sync::Arc;
+use std::time::Duration;
+use swim::{Config, Event, Input, Record, State, Swim};
+
+/// How long anything may fail.
+const CHAOS: Duration = Duration::from_secs(60);
+/// How long the members may take to agree. A partition whose dead are forgotten already heals when
+/// a seed is asked, which is every 10 s, and then all that differs is compared.
+const AGREEMENT: Duration = Duration::from_secs(60);
+/// How long the cluster must be quiet.
+const QUIET: Duration = Duration::from_secs(20);
+
+/// The report of one seed.
+#[derive(Clone, Debug)]
+pub struct Report {
+    /// The seed.
+    pub seed: u64,
+    /// A hash of all datagrams.
+    pub hash: u64,
+    /// What did not hold.
+    pub breach: Option<String>,
+    /// What the run has reached.
+    pub reached: Reached,
+}
+
+/// Sums over runs: they show that what is rare does happen.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Reached {
+    /// The number of runs.
+    pub runs: u64,
+    /// Faults.
+    pub faults: u64,
+    /// What members said of each other to their hosts.
+    pub events: u64,
+    /// The longest time that members took to agree, in milliseconds.
+    pub agreement_ms: u64,
+    /// Datagrams.
+    pub datagrams: u64,
+}
+
+impl Ran for Report {
+    type Sum = Reached;
+
+    fn seed(&self) -> u64 {
+        self.seed
+    }
+
+    fn hash(&self) -> u64 {
+        self.hash
+    }
+
+    fn has_failed(&self) -> bool {
+        self.breach.is_some()
+    }
+
+    fn add_to(&self, sum: &mut Reached) {
+        sum.runs += 1;
+        sum.faults += self.reached.faults;
+        sum.events += self.reached.events;
+        sum.datagrams += self.reached.datagrams;
+        sum.agreement_ms = sum.agreement_ms.max(self.reached.agreement_ms);
+    }
+
+    fn differing(self) -> Report {
+        Report { breach: Some("two runs of this seed differ".to_owned()), ..self }
+    }
+}
+
+/// Runs a seed. `tell` gets a line for each fault, and for each change that a member notices.
+pub fn run_seed(seed: u64, tell: &mut dyn FnMut(Time, String)) -> Report {
+    let mut run = Run::new(seed);
+    run.chaos(tell);
+    run.heal(tell);
+    if run.judge.breach.is_none() {
+        run.agree(tell);
+    }
+    if run.judge.breach.is_none() {
+        run.quiet(tell);
+    }
+    let Run { swarm, judge, mut reached, .. } = run;
+    reached.datagrams = swarm.traffic.datagrams;
+    Report { seed, hash: swarm.hash, breach: judge.breach, reached }
+}
+
+struct Run {
+    rng: Rng,
+    swarm: Swarm,
+    judge: Judge,
+    mends: Vec<(Time, Mend)>,
+    reached: Reached,
+    /// Events that need a reason.
+    unrest: u64,
+}
+
+impl Run {
+    fn new(seed: u64) -> Run {
+        let mut rng = Rng::new(seed);
+        let members = rng.between(2, 12) as usize;
+        let mut config = Config::lan("chaos");
+        if rng.one_in(3) {
+            config.memory = Duration::from_secs(rng.between(15, 60));
+        }
+        let mut judge = Judge::default();
+        judge.forgets = config.memory < CHAOS * 2;
+        let mut swarm = Swarm::numbered(config, members, rng.next_u64());
+        swarm.touched = Some(Vec::new());
+        let start = |host| (swarm.now + Duration::from_millis(rng.between(0, 3_000)), host);
+        let starts: Vec<(Time, usize)> = (0..members).map(start).collect();
+        let mends = starts.into_iter().map(|(at, host)| (at, Mend::Start(host, false))).collect();
+        Run { rng, swarm, judge, mends, reached: Reached::default(), unrest: 0 }
+    }
+
+    fn chaos(&mut self, tell: &mut dyn FnMut(Time, String)) {
+        let (unit, duration) = (Duration::from_secs(1), CHAOS.as_nanos() as u64);
+        for strike_at in strikes::draw(&mut self.rng, &FAULTS, unit.as_nanos() as u64, duration) {
+            self.pass(Time::from_millis(1_000) + Duration::from_nanos(strike_at.at.0), tell);
+            tell(self.swarm.now, format!("fault: {:?}", strike_at.fault));
+            self.reached.faults += 1;
+            let (fault, seed) = (strike_at.fault, strike_at.seed);
+            self.mends.extend(strike(&mut self.swarm, &mut self.judge, fault, seed));
+        }
+        self.pass(self.swarm.now + Duration::from_secs(1), tell);
+    }
+
+    /// Lets time pass until then, ends faults that are over, and looks at all members that do
+    /// something.
+    fn pass(&mut self, until: Time, tell: &mut dyn FnMut(Time, String)) {
+        loop {
+            let first = (0..self.mends.len()).min_by_key(|at| self.mends[*at].0);
+            let first = first.filter(|at| self.mends[*at].0 <= until);
+            let next = first.map_or(until, |at| self.mends[at].0.max(self.swarm.now));
+            while self.judge.breach.is_none() && self.swarm.step(next) {
+                self.look(tell);
+            }
+            if self.judge.breach.is_some() {
+                return;
+            }
+            let Some(first) = first else { return };
+            let (_, over) = self.mends.swap_remove(first);
+            tell(self.swarm.now, format!("{over:?}"));
+            self.mends.extend(mend(&mut self.swarm, &mut self.judge, over));
+            self.look(tell);
+        }
+    }
+
+    fn look(&mut self, tell: &mut dyn FnMut(Time, String)) {
+        for said in &self.swarm.said {
+            let is_event = matches!(said.what, Told::Event(_));
+            self.reached.events += u64::from(is_event);
+            // The dead count as having left after some time.
+            self.unrest += u64::from(is_event && !matches!(said.what, Told::Event(Event::Left(_))));
+            tell(said.at, format!("m{}: {:?}", said.by, said.what));
+        }
+        self.judge.look(&mut self.swarm);
+    }
+
+    /// Ends all faults. Some hosts stay off.
+    fn heal(&mut self, tell: &mut dyn FnMut(Time, String)) {
+        tell(self.swarm.now, "all is mended".to_owned());
+        for (_, over) in std::mem::take(&mut self.mends) {
+            let stays = match &over {
+                Mend::Start(host, _) => !SEEDS.contains(host) && self.rng.one_in(2),
+                Mend::StallAgain(..) => true,
+                Mend::Unblock | Mend::Hear | Mend::KeepDatagrams | Mend::Order => false,
+            };
+            if !stays {
+                mend(&mut self.swarm, &mut self.judge, over);
+            }
+        }
+        for seed in SEEDS {
+            mend(&mut self.swarm, &mut self.judge, Mend::Start(seed, false));
+        }
+        self.swarm.net = crate::gossip::net::Net::default();
+        // What stalls goes on by itself, after 30 s at the latest.
+        let stalls = self.swarm.hosts.iter().filter_map(|host| {
+            let Power::Stalled(until) = host.power else { return None };
+            Some(until)
+        });
+        let until = stalls.max();
+        self.pass(until.unwrap_or_default().max(self.swarm.now), tell);
+    }
+
+    /// G4 and G5: all members must know who lives.
+    fn agree(&mut self, tell: &mut dyn FnMut(Time, String)) {
+        let since = self.swarm.now;
+        while let Some(difference) = self.difference() {
+            if self.swarm.now.since(since) > AGREEMENT {
+                let breach = format!("G5: {difference}");
+                self.judge.breach.get_or_insert(breach);
+            }
+            if self.judge.breach.is_some() {
+                return;
+            }
+            self.pass(self.swarm.now + Duration::from_millis(100), tell);
+        }
+        self.reached.agreement_ms = self.swarm.now.since(since).as_millis() as u64;
+    }
+
+    fn difference(&self) -> Option<String> {
+        let running: Vec<usize> = self.swarm.running().collect();
+        let names: Vec<&str> = running.iter().map(|h| self.swarm.hosts[*h].name.as_str()).collect();
+        let digest = self.swarm.member(running[0]).digest();
+        running.iter().find_map(|host| {
+            let member = self.swarm.member(*host);
+            let mut alive: Vec<String> = member
+                .members()
+                .filter(|seen| seen.state == State::Alive)
+                .map(|seen| seen.record.name.to_string())
+                .collect();
+            alive.sort_by_key(|name| names.iter().position(|other| other == name));
+            if alive != names {
+                return Some(format!("m{host} knows {alive:?}, and there are {names:?}"));
+            }
+            if member.digest() == digest {
+                return None;
+            }
+            type Known = Vec<(Arc<Record>, State)>;
+            let known = |member: &Swim| -> Known {
+                member.members().map(|seen| (seen.record, seen.state)).collect()
+            };
+            let (one, other) = (known(self.swarm.member(running[0])), known(member));
+            let differs = |one: &Known, other: &Known| -> Vec<String> {
+                let missing = one.iter().filter(|seen| !other.contains(seen));
+                missing.map(|seen| format!("{seen:?}")).collect()
+            };
+            let (first, second) = (differs(&one, &other), differs(&other, &one));
+            Some(format!("m{} believes {first:?}, and m{host} {second:?}", running[0]))
+        })
+    }
+
+    /// Without faults nobody is suspected, pings are all that is sent, and a rumour reaches each
+    /// member once.
+    fn quiet(&mut self, tell: &mut dyn FnMut(Time, String)) {
+        self.pass(self.swarm.now + Duration::from_secs(5), tell);
+        let (unrest, traffic) = (self.unrest, self.swarm.traffic);
+        self.pass(self.swarm.now + QUIET, tell);
+        let members = self.swarm.running().count();
+        let datagrams = self.swarm.traffic.datagrams - traffic.datagrams;
+        let bytes = self.swarm.traffic.bytes - traffic.bytes;
+        // Four pings and their answers in 750 ms, and a dead member is tried now and then.
+        let datagrams_max = members as u64 * (QUIET.as_millis() as u64 * 8 / 750 + 20);
+        if unrest != self.unrest {
+            self.judge.breach.get_or_insert("G3: something happens without a reason".to_owned());
+        }
+        if datagrams > datagrams_max || bytes > datagrams * 40 {
+            let breach = format!("G6: {datagrams} datagrams of {bytes} bytes while it is quiet");
+            self.judge.breach.get_or_insert(breach);
+        }
+        let one = SEEDS[0];
+        self.swarm.give(one, Input::Spread { subject: 9, bytes: "last".into() });
+        self.pass(self.swarm.now + Duration::from_secs(2), tell);
+        if self.judge.heard(b"last") != members - 1 {
+            self.judge.breach.get_or_insert("a rumour is lost".to_owned());
+        }
+    }
+}

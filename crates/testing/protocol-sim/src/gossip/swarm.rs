@@ -1,0 +1,371 @@
+//! The world: hosts, the network between them, and the time.
+//!
+//! It gives each member its inputs, and performs its outputs. Whoever watches the members gets what
+//! they say to their hosts, as [`Said`].
+
+use crate::gossip::events::Events;
+use crate::gossip::host::{Host, Power, address, host_at};
+use crate::gossip::net::Net;
+use base::{Machine, Rng, Time};
+use bytes::Bytes;
+use sim_kit::hash::{hash_bytes, mix};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+use swim::{Call, CallId, Config, Event, Input, Output, Silence, Swim};
+
+/// All members, and what is between them.
+#[derive(Debug)]
+pub struct Swarm {
+    /// The time.
+    pub now: Time,
+    /// The hosts. Their places here are their addresses.
+    pub hosts: Vec<Host>,
+    /// The network.
+    pub net: Net,
+    /// How members behave that start from now on.
+    pub config: Config,
+    /// The only source of randomness.
+    pub rng: Rng,
+    /// What members have said to their hosts since this was last emptied.
+    pub said: Vec<Said>,
+    /// What was sent so far.
+    pub traffic: Traffic,
+    /// A hash of all that was sent. Two runs of one seed have the same.
+    pub hash: u64,
+    /// Which members have had an input since this was last emptied, if anybody wants to know.
+    pub touched: Option<Vec<usize>>,
+    events: Events<Happens>,
+    connections: BTreeMap<u64, Connection>,
+    last_connection: u64,
+}
+
+/// Something that a member has told its host.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Said {
+    /// When.
+    pub at: Time,
+    /// Which member, by its host.
+    pub by: usize,
+    /// What.
+    pub what: Told,
+}
+
+/// What members tell their hosts.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Told {
+    /// A change of the membership.
+    Event(Event),
+    /// A rumour.
+    Heard(Bytes),
+    /// It has left.
+    Gone,
+    /// How a question of the host has ended.
+    Answered(CallId, Result<Bytes, Silence>),
+}
+
+/// What all members together have sent.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Traffic {
+    /// Datagrams.
+    pub datagrams: u64,
+    /// Their bytes, without headers.
+    pub bytes: u64,
+    /// The largest of them, in bytes.
+    pub largest: usize,
+    /// Questions over connections.
+    pub questions: u64,
+    /// The bytes of questions and answers.
+    pub connection_bytes: u64,
+}
+
+#[derive(Debug)]
+enum Happens {
+    /// A member may be due.
+    Wakes(usize),
+    /// A stalled process goes on.
+    Resumes(usize, u32),
+    /// An input for a process of this life.
+    Arrives(usize, u32, Input),
+    /// The first packet of a connection reaches the other host.
+    Dialled(u64),
+    /// A question reaches the other process.
+    Asked(u64),
+    /// The asker of a question has waited long enough, or was refused.
+    Fails(u64, Option<Silence>),
+}
+
+#[derive(Debug)]
+struct Connection {
+    asker: (usize, u32),
+    call: Call,
+    is_open: bool,
+}
+
+impl Swarm {
+    /// Hosts whose members have not started.
+    #[must_use]
+    pub fn new(config: Config, names: impl IntoIterator<Item = String>, seed: u64) -> Swarm {
+        Swarm {
+            now: Time::from_millis(1_000),
+            hosts: names.into_iter().map(Host::new).collect(),
+            net: Net::default(),
+            config,
+            rng: Rng::new(seed),
+            said: Vec::new(),
+            traffic: Traffic::default(),
+            hash: seed,
+            touched: None,
+            events: Events::default(),
+            connections: BTreeMap::new(),
+            last_connection: 0,
+        }
+    }
+
+    /// Members that are called `m0`, `m1` and so on.
+    #[must_use]
+    pub fn numbered(config: Config, members: usize, seed: u64) -> Swarm {
+        Swarm::new(config, (0..members).map(|number| format!("m{number}")), seed)
+    }
+
+    /// The same, running, and each knows all others.
+    #[must_use]
+    pub fn settled(config: Config, members: usize, seed: u64) -> Swarm {
+        let mut swarm = Swarm::numbered(config, members, seed);
+        (0..members).for_each(|host| swarm.start(host, &[]));
+        let all: Vec<_> =
+            (0..members).map(|host| Arc::new(swarm.member(host).me().clone())).collect();
+        for host in 0..members {
+            swarm.give(host, Input::Remember(all.clone()));
+            swarm.said.clear();
+        }
+        swarm
+    }
+
+    /// Starts the member of a host. `seeds` are hosts.
+    pub fn start(&mut self, host: usize, seeds: &[usize]) {
+        let rng = self.rng.fork();
+        self.hosts[host].start(self.now, host, self.config.clone(), rng);
+        self.give(host, Input::Join(seeds.iter().copied().map(address).collect()));
+    }
+
+    /// Ends a process, or the whole host.
+    pub fn stop(&mut self, host: usize, power: Power) {
+        self.hosts[host].stop(power);
+    }
+
+    /// Lets a process do nothing for this time.
+    pub fn stall(&mut self, host: usize, time: Duration) {
+        if self.hosts[host].is_running() {
+            let until = self.now + time;
+            self.hosts[host].power = Power::Stalled(until);
+            self.events.plan(until, Happens::Resumes(host, self.hosts[host].life));
+        }
+    }
+
+    /// The member of a host, which must run.
+    #[must_use]
+    pub fn member(&self, host: usize) -> &Swim {
+        self.hosts[host].swim.as_ref().expect("it runs")
+    }
+
+    /// The hosts whose process runs, stalled or not.
+    pub fn running(&self) -> impl Iterator<Item = usize> {
+        (0..self.hosts.len()).filter(|host| self.hosts[*host].swim.is_some())
+    }
+
+    /// The number of events so far.
+    #[must_use]
+    pub fn events(&self) -> u64 {
+        self.events.count()
+    }
+
+    /// Lets this much time pass.
+    pub fn run(&mut self, time: Duration) {
+        let until = self.now + time;
+        while self.step(until) {}
+    }
+
+    /// Does what happens next, unless that is after `until`: then that is the time, and it returns
+    /// false.
+    pub fn step(&mut self, until: Time) -> bool {
+        let Some((at, event)) = self.events.next(until) else {
+            self.now = until;
+            return false;
+        };
+        self.now = at;
+        match event {
+            Happens::Wakes(host) => self.wake(host),
+            Happens::Resumes(host, life) => self.resume(host, life),
+            Happens::Arrives(host, life, input) => self.arrive(host, life, input),
+            Happens::Dialled(id) => self.dialled(id),
+            Happens::Asked(id) => self.asked(id),
+            Happens::Fails(id, silence) => self.fail(id, silence),
+        }
+        true
+    }
+
+    fn wake(&mut self, host: usize) {
+        if self.hosts[host].wakes_at != Some(self.now) {
+            return;
+        }
+        self.hosts[host].wakes_at = None;
+        let now = self.hosts[host].clock.local(self.now);
+        let due = self.hosts[host].swim.as_ref().and_then(Machine::deadline);
+        if self.hosts[host].is_running() && due.is_some_and(|due| due <= now) {
+            self.give(host, Input::TimerExpired);
+        } else {
+            self.plan_wake(host);
+        }
+    }
+
+    /// A process that has stalled finds its timers late, and all that came meanwhile.
+    fn resume(&mut self, host: usize, life: u32) {
+        let it = &mut self.hosts[host];
+        if it.life != life || it.power != Power::Stalled(self.now) {
+            return;
+        }
+        it.power = Power::Running;
+        let mut inbox = std::mem::take(&mut it.inbox);
+        let at = self.rng.below(inbox.len() as u64 + 1) as usize;
+        inbox.insert(at, Input::TimerExpired);
+        for input in inbox {
+            self.give(host, input);
+        }
+    }
+
+    fn arrive(&mut self, host: usize, life: u32, input: Input) {
+        let it = &mut self.hosts[host];
+        if it.life != life {
+            return;
+        }
+        match it.power {
+            Power::Running => self.give(host, input),
+            Power::Stalled(_) => it.inbox.push_back(input),
+            Power::NoProcess | Power::Off => {}
+        }
+    }
+
+    /// Gives a member an input, and performs all that follows.
+    pub fn give(&mut self, host: usize, input: Input) {
+        let now = self.hosts[host].clock.local(self.now);
+        let Some(swim) = &mut self.hosts[host].swim else { return };
+        let mut out = Vec::new();
+        swim.handle(now, input, &mut out);
+        if let Some(touched) = &mut self.touched {
+            touched.push(host);
+        }
+        for output in out {
+            self.perform(host, output);
+        }
+        self.plan_wake(host);
+    }
+
+    fn plan_wake(&mut self, host: usize) {
+        let it = &mut self.hosts[host];
+        let Some(due) = it.swim.as_ref().and_then(Machine::deadline) else { return };
+        let at = it.clock.world(due).max(self.now);
+        if it.is_running() && it.wakes_at.is_none_or(|planned| planned > at) {
+            it.wakes_at = Some(at);
+            self.events.plan(at, Happens::Wakes(host));
+        }
+    }
+
+    fn perform(&mut self, by: usize, output: Output) {
+        match output {
+            Output::Datagram { to, bytes } => self.send(by, host_at(to), bytes),
+            Output::Ask(call) => self.dial(by, call),
+            Output::Answer(call, bytes) => self.answer(call, bytes),
+            Output::Event(event) => self.say(by, Told::Event(event)),
+            Output::Heard(bytes) => self.say(by, Told::Heard(bytes)),
+            Output::Knows { .. } => {}
+            // These hosts answer each other with what they were asked.
+            Output::Asked { call, bytes } => self.give(by, Input::Answer(call, bytes)),
+            Output::Answered { call, answer } => self.say(by, Told::Answered(call, answer)),
+            Output::Gone => {
+                self.say(by, Told::Gone);
+                self.hosts[by].stop(Power::NoProcess);
+            }
+        }
+    }
+
+    fn say(&mut self, by: usize, what: Told) {
+        self.said.push(Said { at: self.now, by, what });
+    }
+
+    fn send(&mut self, from: usize, to: Option<usize>, bytes: Bytes) {
+        self.traffic.datagrams += 1;
+        self.traffic.bytes += bytes.len() as u64;
+        self.traffic.largest = self.traffic.largest.max(bytes.len());
+        self.hash = mix(self.hash, hash_bytes(&bytes) ^ self.now.0);
+        let Some(to) = to.filter(|to| *to < self.hosts.len()) else { return };
+        for delay in self.net.datagram(from, to, &mut self.rng) {
+            let input = Input::Datagram { from: address(from), bytes: bytes.clone() };
+            let life = self.hosts[to].life;
+            self.events.plan(self.now + delay, Happens::Arrives(to, life, input));
+        }
+    }
+
+    fn dial(&mut self, by: usize, call: Call) {
+        self.traffic.questions += 1;
+        self.traffic.connection_bytes += call.bytes.len() as u64;
+        self.last_connection += 1;
+        let id = self.last_connection;
+        self.events.plan(self.now + call.within, Happens::Fails(id, None));
+        let to = host_at(call.to).filter(|to| *to < self.hosts.len());
+        if to.is_some_and(|to| self.connects(by, to)) {
+            let takes = self.net.packet(true, &mut self.rng);
+            self.events.plan(self.now + takes, Happens::Dialled(id));
+        }
+        let asker = (by, self.hosts[by].life);
+        self.connections.insert(id, Connection { asker, call, is_open: false });
+    }
+
+    fn connects(&self, one: usize, other: usize) -> bool {
+        self.net.is_open(one, other) && self.net.is_open(other, one)
+    }
+
+    fn dialled(&mut self, id: u64) {
+        let Some(connection) = self.connections.get_mut(&id) else { return };
+        let to = host_at(connection.call.to).expect("it was dialled");
+        let back = self.net.packet(false, &mut self.rng);
+        match self.hosts[to].power {
+            Power::Off => {}
+            Power::NoProcess => {
+                self.events.plan(self.now + back, Happens::Fails(id, Some(Silence::Refused)));
+            }
+            Power::Running | Power::Stalled(_) => {
+                connection.is_open = true;
+                let takes = back + self.net.packet(false, &mut self.rng);
+                self.events.plan(self.now + takes, Happens::Asked(id));
+            }
+        }
+    }
+
+    fn asked(&mut self, id: u64) {
+        let Some(connection) = self.connections.get(&id) else { return };
+        let to = host_at(connection.call.to).expect("it was dialled");
+        if self.connects(connection.asker.0, to) {
+            let (from, bytes) = (address(connection.asker.0), connection.call.bytes.clone());
+            let input = Input::Asked { call: CallId(id), from, bytes };
+            self.arrive(to, self.hosts[to].life, input);
+        }
+    }
+
+    fn answer(&mut self, call: CallId, bytes: Bytes) {
+        let Some(connection) = self.connections.remove(&call.0) else { return };
+        self.traffic.connection_bytes += bytes.len() as u64;
+        let takes = self.net.packet(false, &mut self.rng);
+        let (host, life) = connection.asker;
+        let input = Input::Answered { call: connection.call.id, answer: Ok(bytes) };
+        self.events.plan(self.now + takes, Happens::Arrives(host, life, input));
+    }
+
+    fn fail(&mut self, id: u64, silence: Option<Silence>) {
+        let Some(connection) = self.connections.remove(&id) else { return };
+        let waited = if connection.is_open { Silence::Stalled } else { Silence::Unreachable };
+        let answer = Err(silence.unwrap_or(waited));
+        let (host, life) = connection.asker;
+        self.arrive(host, life, Input::Answered { call: connection.call.id, answer });
+    }
+}

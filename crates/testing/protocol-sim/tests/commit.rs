@@ -1,0 +1,121 @@
+//! Transactions with faults, over each protocol.
+
+mod scenarios;
+
+use atomic_commit::{Input, Outcome, Protocol, Stage};
+use protocol_sim::commit::{COORDINATOR, Reached, World, run_fleet, run_seed, tell};
+use sim_kit::{Campaign, Lines};
+use std::time::Duration;
+
+const ALL: [Protocol; 3] = [Protocol::TwoPhase, Protocol::ThreePhase, Protocol::Replicated];
+
+#[test]
+fn what_all_can_do_is_committed_everywhere() {
+    for protocol in ALL {
+        let mut world = World::new(protocol, 3, 1);
+        world.give(COORDINATOR, Input::Begin);
+        world.run(Duration::from_millis(40));
+        assert_eq!(world.answer(), Some(Outcome::Commit), "{protocol:?}");
+        assert!(world.is_over() && world.breach.is_none(), "{protocol:?}");
+    }
+}
+
+#[test]
+fn one_no_aborts_it_for_all() {
+    for protocol in ALL {
+        let mut world = World::new(protocol, 3, 1);
+        let unable = world.participants()[1];
+        world.give(unable, Input::GiveUp);
+        world.give(COORDINATOR, Input::Begin);
+        world.run(Duration::from_secs(1));
+        assert_eq!(world.answer(), Some(Outcome::Abort), "{protocol:?}");
+        assert!(world.is_over() && world.breach.is_none(), "{protocol:?}");
+    }
+}
+
+const FLEETS: u64 = 5_000;
+
+fn campaign(seeds: u64) -> Campaign {
+    Campaign { from: 0, seeds, threads: 2, twice: 20, failures_max: 3 }
+}
+
+#[test]
+fn random_faults_break_no_rule() {
+    for protocol in ALL {
+        let run = |seed| run_seed(protocol, false, seed, Lines::Nowhere);
+        let (reached, failed) = campaign(1_000).run(run);
+        let breaches: Vec<_> = failed.iter().map(|report| (report.seed, &report.breach)).collect();
+        assert!(breaches.is_empty(), "{protocol:?}: {breaches:?}");
+        let Reached { commits, aborts, coordinators_lost, crashes, cuts, .. } = reached;
+        assert!(commits.min(aborts).min(coordinators_lost).min(crashes) > 100, "{reached:?}");
+        assert_eq!(cuts > 100, protocol != Protocol::ThreePhase, "{reached:?}");
+    }
+}
+
+#[test]
+fn processes_that_share_databases_lose_no_money() {
+    let (reached, failed) = campaign(FLEETS).run(|seed| run_fleet(seed, Lines::Nowhere));
+    let breaches: Vec<_> = failed.iter().map(|report| (report.seed, &report.breach)).collect();
+    assert!(breaches.is_empty(), "{breaches:?}");
+    let Reached { commits, aborts, coordinators_lost, crashes, pauses, unknown, .. } = reached;
+    let all = [commits, aborts, coordinators_lost, crashes, pauses, unknown];
+    assert!(all.into_iter().all(|count| count > 30), "{reached:?}");
+}
+
+#[test]
+fn s37_partitions_divide_three_phase_commit_and_the_judge_sees_it() {
+    let run = |seed| run_seed(Protocol::ThreePhase, true, seed, Lines::Nowhere);
+    let (_, failed) = campaign(3_000).run(run);
+    let breach = failed.first().and_then(|report| report.breach.as_deref());
+    assert!(breach.is_some_and(|breach| breach.starts_with("AC1")), "{breach:?}");
+}
+
+#[test]
+fn s14_without_its_coordinator_two_phase_commit_waits_and_the_others_do_not() {
+    for (protocol, ends) in ALL.into_iter().zip([false, true, true]) {
+        let mut world = World::new(protocol, 3, 1);
+        world.give(COORDINATOR, Input::Begin);
+        let all = world.participants().to_vec();
+        let are_in_doubt =
+            |world: &World| all.iter().all(|id| matches!(world.stage(*id), Some(Stage::Prepared)));
+        let soon = world.now + Duration::from_secs(1);
+        while !are_in_doubt(&world) && world.step(soon) {}
+        world.crash(COORDINATOR);
+        world.run(Duration::from_secs(60));
+        assert_eq!(world.is_over(), ends, "{protocol:?}");
+        world.restart(COORDINATOR);
+        world.run(Duration::from_secs(1));
+        assert!(world.is_over() && world.breach.is_none(), "{protocol:?}");
+    }
+}
+
+#[test]
+fn the_manual_has_these_stories() {
+    let manual = include_str!("../../../../docs/protocols/atomic-commit.md");
+    let told = ALL.map(tell).concat();
+    let times =
+        manual.lines().filter(|line| line.starts_with("     ") && line.contains("database"));
+    let times: Vec<&str> = times.collect();
+    assert!(times.len() > 9, "{times:?}");
+    for line in times {
+        assert!(told.lines().any(|told| told == line), "nobody tells this any more: {line}");
+    }
+}
+
+#[test]
+fn the_stories_end_as_the_manual_says() {
+    let ends = |protocol| {
+        let text = tell(protocol);
+        let ends = text.lines().filter(|line| line.starts_with("After "));
+        ends.map(str::to_owned).collect::<Vec<_>>()
+    };
+    let [dead, cut] = &ends(Protocol::TwoPhase)[..] else { panic!("there are two stories") };
+    assert!(
+        dead.matches("is in doubt").count() == 3 && cut.contains("is in doubt"),
+        "{dead}\n{cut}"
+    );
+    let [dead, cut] = &ends(Protocol::ThreePhase)[..] else { panic!("there are two stories") };
+    assert!(!dead.contains("is in doubt") && cut.contains("AC1"), "{dead}\n{cut}");
+    let [dead, cut] = &ends(Protocol::Replicated)[..] else { panic!("there are two stories") };
+    assert!(!dead.contains("is in doubt") && !cut.contains("AC1"), "{dead}\n{cut}");
+}

@@ -1,0 +1,265 @@
+//! Scenarios of atomic commitment by their numbers: a process dies at every step there is, comes back,
+//! and dies again. What must hold is judged after each step.
+
+use atomic_commit::{Input, Outcome, Protocol, Stage};
+use base::NodeId;
+use protocol_sim::commit::{COORDINATOR, World};
+use std::time::Duration;
+
+/// More steps than a transaction without faults has.
+const STEPS_MAX: usize = 200;
+const A_WHILE: Duration = Duration::from_secs(2);
+const LONG: Duration = Duration::from_secs(60);
+
+/// A transaction after so many steps; `None` if it has fewer.
+fn after(protocol: Protocol, steps: usize) -> Option<World> {
+    let mut world = World::new(protocol, 3, 1);
+    world.give(COORDINATOR, Input::Begin);
+    let end = world.now + Duration::from_millis(40);
+    (0..steps).all(|_| world.step(end)).then_some(world)
+}
+
+/// Has this process die after each step, and be back later. Returns which outcomes there were.
+fn dies_everywhere(protocol: Protocol, victim: NodeId, again_after: Option<usize>) -> Vec<Outcome> {
+    let mut outcomes = Vec::new();
+    for steps in 0..STEPS_MAX {
+        let Some(mut world) = after(protocol, steps) else { break };
+        world.crash(victim);
+        world.run(A_WHILE);
+        world.restart(victim);
+        if let Some(more) = again_after {
+            let end = world.now + A_WHILE;
+            (0..more).all(|_| world.step(end));
+            world.crash(victim);
+            world.run(A_WHILE);
+            world.restart(victim);
+        }
+        world.run(LONG);
+        assert!(world.breach.is_none(), "{protocol:?}, {victim:?}, {steps}: {:?}", world.breach);
+        assert!(world.is_over(), "{protocol:?}, {victim:?}, {steps}: somebody is in doubt");
+        let outcome = world.outcome().expect("it is over");
+        let answer = world.answer();
+        assert!(answer.is_none_or(|answer| answer == outcome), "{protocol:?}, {steps}: {answer:?}");
+        outcomes.push(outcome);
+    }
+    outcomes
+}
+
+/// Early deaths end in an abort, late ones in a commit, and the change comes once.
+fn changes_once(outcomes: &[Outcome]) {
+    let commits = outcomes.iter().position(|outcome| *outcome == Outcome::Commit);
+    let commits = commits.expect("a transaction that has ended stays committed");
+    assert!(commits > 0, "nobody had voted yet");
+    assert!(outcomes[commits..].iter().all(|outcome| *outcome == Outcome::Commit), "{outcomes:?}");
+}
+
+#[test]
+fn s1_to_s12_the_coordinator_dies_at_every_step() {
+    for protocol in [Protocol::TwoPhase, Protocol::Replicated] {
+        changes_once(&dies_everywhere(protocol, COORDINATOR, None));
+    }
+}
+
+#[test]
+fn s13_it_dies_again_while_it_recovers() {
+    for more in [1, 2, 4, 8] {
+        changes_once(&dies_everywhere(Protocol::TwoPhase, COORDINATOR, Some(more)));
+    }
+}
+
+#[test]
+fn s17_to_s21_a_participant_dies_at_every_step() {
+    for protocol in [Protocol::TwoPhase, Protocol::Replicated] {
+        changes_once(&dies_everywhere(protocol, NodeId(2), None));
+        changes_once(&dies_everywhere(protocol, NodeId(2), Some(3)));
+    }
+}
+
+#[test]
+fn s34_three_phase_commit_goes_on_without_its_coordinator() {
+    for steps in 0..STEPS_MAX {
+        let Some(mut world) = after(Protocol::ThreePhase, steps) else { break };
+        world.crash(COORDINATOR);
+        world.run(LONG);
+        assert!(world.is_over() && world.breach.is_none(), "{steps}: {:?}", world.breach);
+    }
+}
+
+/// Three-phase commit after so many steps, when the coordinator has died in the middle of its sentence:
+/// only this database still hears it.
+fn broken_off(steps: usize, hears: NodeId) -> Option<World> {
+    let mut world = after(Protocol::ThreePhase, steps)?;
+    world.crash(COORDINATOR);
+    world.cut(&[COORDINATOR, hears]);
+    world.run(Duration::from_millis(5));
+    world.heal();
+    Some(world)
+}
+
+#[test]
+fn s35_if_one_knows_that_all_have_voted_yes_the_others_learn_it_and_commit() {
+    let mut times = 0;
+    for steps in 0..STEPS_MAX {
+        let Some(mut world) = broken_off(steps, NodeId(3)) else { break };
+        let stages = [1, 2, 3].map(|id| world.stage(NodeId(id)));
+        let one_knows = [Stage::Prepared, Stage::Prepared, Stage::PreCommitted].map(Some);
+        world.run(A_WHILE);
+        assert!(world.is_over() && world.breach.is_none(), "{steps}: {:?}", world.breach);
+        if stages == one_knows {
+            assert_eq!(world.outcome(), Some(Outcome::Commit), "{steps}");
+            times += 1;
+        }
+    }
+    assert!(times > 0, "it has never died in this moment");
+}
+
+/// Who takes the coordinator's place dies at every step, too.
+#[test]
+fn s36_the_next_one_goes_on_where_a_new_coordinator_has_died() {
+    for steps in 0..STEPS_MAX {
+        for more in 0..STEPS_MAX {
+            let Some(mut world) = broken_off(steps, NodeId(3)) else { return };
+            let end = world.now + A_WHILE;
+            let goes_on = (0..more).all(|_| world.step(end));
+            world.crash(NodeId(1));
+            world.run(A_WHILE);
+            let others = [2, 3].map(|id| is_finished(&world, NodeId(id)));
+            assert_eq!(others, [true; 2], "{steps}, {more}: somebody is in doubt");
+            world.restart(NodeId(1));
+            world.run(LONG);
+            assert!(
+                world.is_over() && world.breach.is_none(),
+                "{steps}, {more}: {:?}",
+                world.breach
+            );
+            if !goes_on {
+                break;
+            }
+        }
+    }
+}
+
+fn is_finished(world: &World, id: NodeId) -> bool {
+    matches!(world.stage(id), Some(Stage::Finished(_)))
+}
+
+/// Has something happen to the network after each step of a transaction. Returns how often that has
+/// divided the databases. Nobody may be in doubt when the network works again.
+fn divides(protocol: Protocol, mut strike: impl FnMut(&mut World)) -> usize {
+    let mut divided = 0;
+    for steps in 0..STEPS_MAX {
+        let Some(mut world) = after(protocol, steps) else { break };
+        strike(&mut world);
+        world.run(A_WHILE);
+        world.heal();
+        world.run(LONG);
+        assert!(world.is_over(), "{protocol:?}, {steps}: somebody is in doubt");
+        if let Some(breach) = &world.breach {
+            assert!(breach.starts_with("AC1"), "{protocol:?}, {steps}: {breach}");
+            divided += 1;
+        }
+    }
+    divided
+}
+
+const ALL: [Protocol; 3] = [Protocol::TwoPhase, Protocol::ThreePhase, Protocol::Replicated];
+
+#[test]
+fn s37_a_cut_at_the_wrong_step_divides_three_phase_commit_and_no_other_one() {
+    for protocol in ALL {
+        let cut_off = |databases: &[u64]| {
+            let side: Vec<NodeId> = databases.iter().copied().map(NodeId).collect();
+            divides(protocol, |world| world.cut(&side))
+        };
+        let divided = cut_off(&[1]) + cut_off(&[3]) + cut_off(&[1, 2]) + cut_off(&[1, 2, 3]);
+        assert_eq!(divided > 0, protocol == Protocol::ThreePhase, "{protocol:?}: {divided}");
+    }
+}
+
+/// Each process takes the others for dead while their messages are on the way.
+#[test]
+fn s38_late_messages_divide_three_phase_commit_and_no_other_one() {
+    for protocol in ALL {
+        let divided = divides(protocol, |world| {
+            let usual = std::mem::replace(&mut world.slowest.0, 600_000);
+            world.run(Duration::from_millis(120));
+            world.slowest.0 = usual;
+        });
+        assert_eq!(divided > 0, protocol == Protocol::ThreePhase, "{protocol:?}: {divided}");
+    }
+}
+
+#[test]
+fn s39_after_a_total_failure_all_wait_for_the_one_that_failed_last() {
+    let mut waited = 0;
+    for steps in 0..STEPS_MAX {
+        for last in [1, 2, 3].map(NodeId) {
+            let Some(mut world) = after(Protocol::ThreePhase, steps) else { break };
+            let others = [COORDINATOR, NodeId(1), NodeId(2), NodeId(3)];
+            let others: Vec<NodeId> = others.into_iter().filter(|id| *id != last).collect();
+            others.iter().for_each(|id| world.crash(*id));
+            // It is alone, and decides.
+            world.run(A_WHILE);
+            assert!(is_finished(&world, last), "{steps}, {last:?}");
+            world.crash(last);
+            others.iter().for_each(|id| world.restart(*id));
+            world.run(A_WHILE);
+            waited += usize::from(others[1..].iter().any(|id| !is_finished(&world, *id)));
+            world.restart(last);
+            world.run(LONG);
+            assert!(world.is_over() && world.breach.is_none(), "{steps}: {:?}", world.breach);
+        }
+    }
+    assert!(waited > 0, "nobody was ever in doubt");
+}
+
+/// What E3PC promises, the replicated decision keeps.
+#[test]
+fn s40_while_partitions_follow_each_other_the_connected_majority_decides() {
+    for steps in 0..STEPS_MAX {
+        let Some(mut world) = after(Protocol::Replicated, steps) else { break };
+        let (databases, members) = (world.participants().to_vec(), world.keepers());
+        world.crash(COORDINATOR);
+        for (database, member) in databases.iter().zip(members) {
+            world.cut(&[*database, member]);
+            world.run(Duration::from_millis(60));
+        }
+        world.run(A_WHILE);
+        // The last one is still cut off.
+        assert!(databases[..2].iter().all(|id| is_finished(&world, *id)), "{steps}");
+        world.heal();
+        world.run(LONG);
+        assert!(world.is_over() && world.breach.is_none(), "{steps}: {:?}", world.breach);
+    }
+}
+
+#[test]
+fn s44_one_member_of_the_ensemble_changes_nothing_and_two_only_delay() {
+    for steps in (0..STEPS_MAX).step_by(3) {
+        let Some(mut world) = after(Protocol::Replicated, steps) else { break };
+        let members: Vec<NodeId> = world.keepers().collect();
+        world.crash(members[0]);
+        let mut worse = after(Protocol::Replicated, steps).expect("it had these steps before");
+        members[..2].iter().for_each(|member| worse.crash(*member));
+        world.run(LONG);
+        assert!(world.is_over() && world.breach.is_none(), "{steps}: {:?}", world.breach);
+        worse.run(A_WHILE);
+        members[..2].iter().for_each(|member| worse.restart(*member));
+        worse.run(LONG);
+        assert!(worse.is_over() && worse.breach.is_none(), "{steps}: {:?}", worse.breach);
+    }
+}
+
+#[test]
+fn s45_to_s47_nobody_misses_a_coordinator_that_dies_with_a_member_of_the_ensemble() {
+    for steps in 0..STEPS_MAX {
+        for member in 0..3 {
+            let Some(mut world) = after(Protocol::Replicated, steps) else { break };
+            let member = world.keepers().nth(member).expect("there are three");
+            world.crash(COORDINATOR);
+            world.crash(member);
+            world.run(LONG);
+            assert!(world.is_over() && world.breach.is_none(), "{steps}: {:?}", world.breach);
+        }
+    }
+}

@@ -1,0 +1,250 @@
+//! Tests of the engines, by fixed seeds and in every schedule, and tests of the checkers
+//! themselves: these must accept a correct engine, and find each flaw of a wrong one.
+
+// Helpers of tests may panic as tests do.
+mod fixed;
+mod history;
+mod quorums;
+
+use fixed::{Fixed, Flaw};
+use protocol_sim::engines::{
+    Bounds, Counts, Explored, Fault, PaxosSubject, RaftSubject, Report, Setup, Subject,
+    TotemSubject, ZabSubject, explore, outage, replay, run_drawn, run_planned, run_seed,
+};
+use sim_kit::Campaign;
+use sim_kit::damage::Damage;
+use sim_kit::strikes::Strike;
+use std::hash::Hash;
+use std::time::Duration;
+
+fn campaign(flaw: Flaw, seeds: u64) -> (Counts, Vec<Report>) {
+    let campaign = Campaign { from: 0, seeds, threads: 2, twice: 10, failures_max: 1 };
+    campaign.run(|seed| run_drawn(seed, |setup, _| Fixed::of(setup, flaw)))
+}
+
+fn rule(flaw: Flaw) -> &'static str {
+    let (_, failed) = campaign(flaw, 100);
+    let report = failed.first().expect("the flaw is found");
+    report.violation.as_ref().expect("it failed").1.rule
+}
+
+#[test]
+fn fixed_seeds_of_zab_pass() {
+    let campaign = Campaign { from: 0, seeds: 150, threads: 2, twice: 50, failures_max: 1 };
+    let (counts, failed) = campaign.run(run_seed::<ZabSubject>);
+    if let Some(report) = failed.first() {
+        panic!("{}", replay::<ZabSubject>(report.seed, None, 60, true).0);
+    }
+    assert!(counts.decided > 10_000 && counts.crashes > 1000 && counts.transfers > 100, "{counts}");
+    assert!(counts.changes > 30 && counts.wiped_voters > 50 && counts.strangers > 5, "{counts}");
+}
+
+/// A leader begins a reconfiguration just after it was cut off. All members restart at once, or
+/// after it has returned, and it may be elected again.
+#[test]
+fn a_reconfiguration_that_was_never_decided_stays_void() {
+    use Fault::{MassRestart, PrimaryIsolated, Reconfigure};
+    let campaign = Campaign { from: 0, seeds: 80, threads: 2, twice: 0, failures_max: 1 };
+    let (_, failed) = campaign.run(|seed| {
+        run_planned::<ZabSubject>(seed, |options, unit| {
+            let restart = if seed % 4 == 0 { unit * 7 } else { options.sync / 2 };
+            let cycle = [
+                (PrimaryIsolated, Duration::ZERO),
+                (Reconfigure, Duration::ZERO),
+                (MassRestart, restart),
+            ];
+            let all =
+                (1..8).flat_map(|round| cycle.map(|(fault, at)| (fault, unit * 8 * round + at)));
+            let strike =
+                |((fault, at), n)| Strike { at: base::Time::ZERO + at, fault, seed: seed * 32 + n };
+            options.strikes = all.zip(0..).map(strike).collect();
+            options.duration = unit * if options.setup.changes { 64 } else { 0 };
+            options.think = unit;
+        })
+    });
+    assert!(failed.is_empty(), "seed {}: {:?}", failed[0].seed, failed[0].violation);
+}
+
+/// A member is to cut its log to before its only state, which ends with an entry that was never
+/// decided. It cannot go back so far, so it must fetch a whole state, and keep the old one until
+/// then.
+#[test]
+fn a_state_that_cannot_go_back_is_replaced() {
+    let report = run_seed::<ZabSubject>(40_320);
+    assert!(report.violation.is_none(), "{}", replay::<ZabSubject>(40_320, None, 60, true).0);
+}
+
+#[test]
+fn fixed_seeds_of_raft_pass() {
+    let campaign = Campaign { from: 0, seeds: 150, threads: 2, twice: 50, failures_max: 1 };
+    let (counts, failed) = campaign.run(run_seed::<RaftSubject>);
+    if let Some(report) = failed.first() {
+        panic!("{}", replay::<RaftSubject>(report.seed, None, 60, true).0);
+    }
+    assert!(counts.decided > 10_000 && counts.crashes > 1000 && counts.transfers > 100, "{counts}");
+    assert!(counts.changes > 50 && counts.reads > 1000 && counts.wiped_voters > 50, "{counts}");
+    assert!(
+        counts.readmitted > 5 && counts.restored_copies > 0 && counts.strangers > 5,
+        "{counts}"
+    );
+}
+
+#[test]
+fn fixed_seeds_of_totem_pass() {
+    let campaign = Campaign { from: 0, seeds: 40, threads: 2, twice: 20, failures_max: 1 };
+    let (counts, failed) = campaign.run(run_seed::<TotemSubject>);
+    if let Some(report) = failed.first() {
+        panic!("{}", replay::<TotemSubject>(report.seed, None, 60, true).0);
+    }
+    assert!(counts.decided > 3000 && counts.crashes > 200 && counts.transfers > 20, "{counts}");
+    assert!(counts.reads > 300 && counts.wiped_voters > 5, "{counts}");
+    assert!(
+        counts.readmitted > 5 && counts.restored_copies > 0 && counts.strangers > 5,
+        "{counts}"
+    );
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_thousand_seeds_of_raft_pass() {
+    let campaign = Campaign { from: 0, seeds: 1000, threads: 2, twice: 0, failures_max: 1 };
+    let (_, failed) = campaign.run(run_seed::<RaftSubject>);
+    if let Some(report) = failed.first() {
+        panic!("{}", replay::<RaftSubject>(report.seed, None, 60, true).0);
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn raft_with_one_entry_in_flight_passes() {
+    let campaign = Campaign { from: 0, seeds: 2000, threads: 2, twice: 0, failures_max: 1 };
+    let (_, failed) = campaign.run(|seed| run_drawn(seed, RaftSubject::draw_trickling));
+    assert!(failed.is_empty(), "seed {}: {:?}", failed[0].seed, failed[0].violation);
+}
+
+#[test]
+fn an_engine_that_is_right_passes() {
+    let (counts, failed) = campaign(Flaw::None, 60);
+    if let Some(report) = failed.first() {
+        panic!("{}", replay::<Fixed>(report.seed, None, 60, true).0);
+    }
+    println!("{counts}");
+    assert!(counts.decided > 1000 && counts.crashes > 100 && counts.reads > 100, "{counts}");
+    assert!(counts.transfers > 0 && counts.checkpoints > 0, "{counts}");
+}
+
+#[test]
+fn what_is_acknowledged_early_is_found() {
+    assert_eq!(rule(Flaw::AcknowledgesEarly), "what is acknowledged is durable");
+    assert_eq!(rule(Flaw::AcknowledgesEarlyUnseen), "what is decided is durable at a quorum");
+    assert_eq!(rule(Flaw::DecidesAlone), "what is decided is durable at a quorum");
+}
+
+#[test]
+fn a_wrong_order_is_found() {
+    for flaw in [Flaw::SwapsEntries, Flaw::SkipsAnEntry] {
+        let rule = rule(flaw);
+        let expected = ["a position names one entry, for ever", "positions follow one another"];
+        assert!(expected.contains(&rule), "{rule}");
+    }
+    assert_eq!(rule(Flaw::ForgetsItsPeriod), "a position names one entry, for ever");
+    assert_eq!(rule(Flaw::DeliversTwice), "what is delivered never shrinks");
+}
+
+#[test]
+fn wrong_outputs_for_the_service_are_found() {
+    assert_eq!(rule(Flaw::ReadsStale), "a read sees what was decided before");
+    assert_eq!(rule(Flaw::AnswersTwice), "a proposal has one outcome");
+    assert_eq!(rule(Flaw::SpeaksAfterFailure), "a member with a failed disk is silent");
+    assert_eq!(rule(Flaw::ServesUndecided), "what is decided is durable at a quorum");
+}
+
+#[test]
+fn an_ensemble_that_never_converges_or_is_never_quiet_is_found() {
+    assert_eq!(rule(Flaw::NeverDialsAgain), "a healed core works");
+    assert_eq!(rule(Flaw::IsLoud), "a quiet ensemble is quiet");
+}
+
+fn explored<S: Subject>(bounds: Bounds, build: fn(&Setup) -> S) -> Explored
+where
+    S::Engine: Clone + Hash,
+{
+    let explored = explore(&bounds, build);
+    if let Some((violation, steps)) = &explored.violation {
+        panic!("{}\n{violation}", steps.join("\n"));
+    }
+    println!("{bounds}: {explored}");
+    assert!(explored.finished && explored.ends > 0, "{explored}");
+    explored
+}
+
+#[test]
+fn every_schedule_of_a_proposal_and_a_crash_converges() {
+    let explored = explored(Bounds::default(), ZabSubject::small);
+    assert!(explored.states > 10_000 && explored.depth > 14, "{explored}");
+    assert_eq!((explored.decided, explored.periods), (1, 2));
+}
+
+#[test]
+fn every_schedule_of_a_cold_start_converges() {
+    let bounds = Bounds { cold: true, proposals: 0, crashes: 0, ..Bounds::default() };
+    let explored = explored(bounds, ZabSubject::small);
+    assert!(explored.states > 100 && explored.periods == 1, "{explored}");
+}
+
+#[test]
+fn every_schedule_with_a_broken_connection_converges() {
+    let bounds = Bounds { crashes: 0, breaks: 1, ..Bounds::default() };
+    let explored = explored(bounds, ZabSubject::small);
+    assert_eq!(explored.decided, 1);
+}
+
+#[test]
+fn every_schedule_of_raft_with_a_crash_converges() {
+    let explored = explored(Bounds::default(), RaftSubject::small);
+    assert!(explored.states > 5_000 && explored.depth > 14, "{explored}");
+    assert_eq!((explored.decided, explored.periods), (1, 2));
+}
+
+#[test]
+fn every_schedule_of_raft_with_a_broken_connection_converges() {
+    let bounds = Bounds { proposals: 2, crashes: 0, breaks: 1, ..Bounds::default() };
+    let explored = explored(bounds, RaftSubject::small);
+    assert!(explored.states > 10_000, "{explored}");
+    assert_eq!(explored.decided, 2);
+}
+
+#[test]
+fn every_schedule_of_a_cold_start_of_raft_converges() {
+    let bounds = Bounds { members: 2, cold: true, crashes: 0, ..Bounds::default() };
+    let explored = explored(bounds, RaftSubject::small);
+    assert!(explored.states > 100 && explored.periods == 1, "{explored}");
+}
+
+#[test]
+fn fixed_seeds_of_paxos_pass() {
+    let campaign = Campaign { from: 0, seeds: 150, threads: 2, twice: 50, failures_max: 1 };
+    let (counts, failed) = campaign.run(run_seed::<PaxosSubject>);
+    if let Some(report) = failed.first() {
+        panic!("{}", replay::<PaxosSubject>(report.seed, None, 60, true).0);
+    }
+    assert!(counts.decided > 10_000 && counts.crashes > 1000 && counts.transfers > 100, "{counts}");
+    assert!(counts.changes > 50 && counts.reads > 1000 && counts.wiped_voters > 50, "{counts}");
+    assert!(
+        counts.readmitted > 5 && counts.restored_copies > 0 && counts.strangers > 5,
+        "{counts}"
+    );
+}
+
+/// Where members reach each other only in part, Paxos goes on with any that reaches a quorum. The
+/// others stand still for some kinds of damage, which `docs/protocols/engines.md` tells operators.
+#[test]
+fn paxos_goes_on_where_others_stop() {
+    for damage in Damage::ALL {
+        let stopped = outage::<PaxosSubject>(0, damage);
+        assert!(stopped < Duration::from_secs(3), "{damage:?}: {stopped:?}");
+    }
+    let all_the_time = Damage::LASTS - Duration::from_secs(1);
+    assert!(outage::<RaftSubject>(0, Damage::Constrained) > all_the_time);
+    assert!(outage::<ZabSubject>(0, Damage::QuorumLoss) > all_the_time);
+}

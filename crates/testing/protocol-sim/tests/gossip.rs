@@ -1,0 +1,51 @@
+//! Whole clusters. The numbers in names are those of the scenarios for gossip: the table in the
+//! tests of `swim` has all of them.
+
+mod faults;
+mod joining;
+mod laws;
+mod seeds;
+
+use protocol_sim::gossip::{Swarm, Told};
+use std::time::Duration;
+use swim::{Config, Event, State};
+
+fn ms(ms: u64) -> Duration {
+    Duration::from_millis(ms)
+}
+
+/// A cluster whose members know each other.
+fn settled(members: usize) -> Swarm {
+    let mut swarm = Swarm::settled(Config::lan("test"), members, 1);
+    swarm.run(ms(2_000));
+    swarm.said.clear();
+    swarm
+}
+
+/// How many living members each running one knows, from the fewest to the most.
+fn living(swarm: &Swarm) -> (usize, usize) {
+    let known = || swarm.running().map(|host| swarm.member(host).living());
+    (known().min().unwrap_or(0), known().max().unwrap_or(0))
+}
+
+/// Runs until all running members know each other and nobody else. Returns how long that took.
+fn agree(swarm: &mut Swarm, within: Duration) -> Duration {
+    let (began, count) = (swarm.now, swarm.running().count());
+    while living(swarm) != (count, count) {
+        let took = swarm.now.since(began);
+        assert!(took < within, "{:?} of {count} are known after {took:?}", living(swarm));
+        swarm.run(ms(20));
+    }
+    swarm.now.since(began)
+}
+
+/// What a member believes of another.
+fn state(swarm: &Swarm, host: usize, name: &str) -> Option<State> {
+    swarm.member(host).member(name).map(|seen| seen.state)
+}
+
+/// How many members have told their hosts that one has failed.
+fn deaths(swarm: &Swarm) -> usize {
+    let failed = |what: &Told| matches!(what, Told::Event(Event::Failed(_)));
+    swarm.said.iter().filter(|said| failed(&said.what)).count()
+}

@@ -1,0 +1,176 @@
+//! Who is taken for dead, when, and who is not.
+
+use super::{agree, deaths, living, ms, settled, state};
+use base::Rng;
+use protocol_sim::gossip::host::Power;
+use protocol_sim::gossip::{Swarm, Told};
+use swim::{Config, Event, Input, State};
+
+/// Lets time pass in which these members stall for a random time, again and again.
+fn stall_for(swarm: &mut Swarm, hosts: std::ops::Range<usize>, stall_ms: u64, total_ms: u64) {
+    let mut rng = Rng::new(7);
+    for _ in 0..total_ms / 100 {
+        for host in hosts.clone() {
+            if rng.one_in(50) {
+                swarm.stall(host, ms(rng.between(1, stall_ms)));
+            }
+        }
+        swarm.run(ms(100));
+    }
+}
+
+#[test]
+fn s07_a_crashed_host_is_dead_for_all_within_two_seconds() {
+    let mut swarm = settled(200);
+    for host in 0..20 {
+        swarm.run(ms(137 * host as u64));
+        swarm.stop(host, Power::Off);
+        agree(&mut swarm, ms(2_000));
+    }
+}
+
+#[test]
+fn s07_a_crashed_process_is_dead_for_all_within_one_second() {
+    let mut swarm = settled(200);
+    for host in 0..20 {
+        swarm.run(ms(137 * host as u64));
+        swarm.stop(host, Power::NoProcess);
+        agree(&mut swarm, ms(1_100));
+    }
+}
+
+#[test]
+fn s07_half_of_a_cluster_crashes_at_once() {
+    let mut swarm = settled(100);
+    (0..50).for_each(|host| swarm.stop(host, Power::Off));
+    agree(&mut swarm, ms(10_000));
+}
+
+#[test]
+fn s09_a_farewell_that_nobody_hears_is_a_death() {
+    let mut swarm = settled(10);
+    swarm.net.parts = vec![1];
+    swarm.give(0, Input::Leave);
+    swarm.run(ms(3_000));
+    assert!(swarm.said.iter().any(|said| said.by == 0 && said.what == Told::Gone));
+    assert_eq!(state(&swarm, 5, "m0"), Some(State::Dead));
+}
+
+#[test]
+fn a_member_that_leaves_is_never_called_dead() {
+    let mut swarm = settled(50);
+    for host in 0..10 {
+        swarm.give(host, Input::Leave);
+        swarm.run(ms(300));
+        assert_eq!(state(&swarm, 20, &format!("m{host}")), Some(State::Left));
+    }
+    swarm.run(ms(10_000));
+    assert_eq!(deaths(&swarm), 0);
+}
+
+#[test]
+fn s15_loss_kills_nobody() {
+    for loss in [50, 100, 200] {
+        let mut swarm = settled(60);
+        swarm.net.loss = loss;
+        swarm.run(ms(60_000));
+        assert_eq!(deaths(&swarm), 0, "at {loss} of 1,000");
+    }
+}
+
+#[test]
+fn the_settings_for_far_and_near_hosts_hold() {
+    let settings = [(Config::wan("test"), 80, 15_000), (Config::local("test"), 0, 1_500)];
+    for (config, delay, within) in settings {
+        let mut swarm = Swarm::settled(config, 20, 1);
+        (swarm.net.delay, swarm.net.loss) = (ms(delay), 20);
+        swarm.run(ms(60_000));
+        assert_eq!(deaths(&swarm), 0);
+        swarm.stop(3, Power::Off);
+        agree(&mut swarm, ms(within));
+    }
+}
+
+#[test]
+fn s16_one_deaf_line_raises_no_suspicion() {
+    let mut swarm = settled(10);
+    swarm.net.blocked.insert((0, 1));
+    swarm.run(ms(30_000));
+    assert!(swarm.said.is_empty(), "{:?}", swarm.said[0]);
+}
+
+#[test]
+fn s17_a_member_that_only_connections_reach_lives() {
+    let mut swarm = settled(10);
+    for other in 1..10 {
+        swarm.net.deaf.extend([(0, other), (other, 0)]);
+    }
+    swarm.run(ms(30_000));
+    assert_eq!((deaths(&swarm), living(&swarm)), (0, (10, 10)));
+}
+
+#[test]
+fn s18_a_slow_member_harms_nobody() {
+    let mut swarm = settled(30);
+    stall_for(&mut swarm, 0..1, 2_000, 60_000);
+    assert_eq!(deaths(&swarm), 0);
+    let accused = swarm.said.iter().filter_map(|said| match &said.what {
+        Told::Event(Event::Suspected { name, .. }) => Some(&**name),
+        Told::Event(_) | Told::Heard(_) | Told::Gone | Told::Answered(..) => None,
+    });
+    assert!(accused.into_iter().all(|name| name == "m0"), "only it may be suspected");
+}
+
+#[test]
+fn s19_a_quarter_of_all_is_slow() {
+    let mut swarm = settled(40);
+    swarm.net.loss = 50;
+    stall_for(&mut swarm, 0..10, 2_000, 60_000);
+    assert_eq!(deaths(&swarm), 0);
+}
+
+#[test]
+fn s20_an_observer_that_was_paused_accuses_nobody() {
+    let mut swarm = settled(20);
+    swarm.stall(3, ms(30_000));
+    swarm.run(ms(29_900));
+    swarm.said.clear();
+    swarm.run(ms(20_000));
+    let accused = |name: &str, what: &Told| {
+        matches!(what, Told::Event(Event::Suspected { name: other, .. } | Event::Failed(other))
+            if **other != *name)
+    };
+    assert!(!swarm.said.iter().any(|said| accused("m3", &said.what)));
+    assert_eq!(living(&swarm), (20, 20));
+}
+
+#[test]
+fn s25_a_member_that_comes_and_goes_makes_few_events() {
+    let mut swarm = settled(20);
+    for _ in 0..60 {
+        swarm.stop(3, Power::NoProcess);
+        swarm.run(ms(1_000));
+        swarm.start(3, &[0]);
+        swarm.run(ms(1_000));
+    }
+    let events = swarm.said.iter().filter(|said| said.by == 9).count();
+    assert!(events <= 60 * 3, "{events} events of 60 restarts");
+    agree(&mut swarm, ms(1_000));
+}
+
+#[test]
+fn s26_members_agree_after_churn() {
+    let mut swarm = settled(100);
+    let mut rng = Rng::new(3);
+    for _ in 0..60 {
+        let host = rng.below(90) as usize + 10;
+        if swarm.hosts[host].is_running() {
+            let power = if rng.one_in(2) { Power::Off } else { Power::NoProcess };
+            swarm.stop(host, power);
+        } else {
+            swarm.start(host, &[0, 1]);
+        }
+        swarm.run(ms(500));
+    }
+    agree(&mut swarm, ms(3_000));
+}

@@ -1,0 +1,42 @@
+//! News grow as epidemics do. Source: Demers and others, "Epidemic algorithms for replicated database
+//! maintenance", 1987.
+
+use super::settled;
+use base::Time;
+use bytes::Bytes;
+use protocol_sim::gossip::Told;
+use std::time::Duration;
+use swim::{Config, Input};
+
+/// How long a message takes until 99.9 % have heard it: the median of some, each from another member.
+fn spreads_in(members: usize) -> Duration {
+    let mut swarm = settled(members);
+    let wanted = (members as f64 * 0.999) as usize - 1;
+    let mut times: Vec<Duration> = (0..9)
+        .map(|host| {
+            let (began, bytes) = (swarm.now, Bytes::from(format!("news {host}")));
+            swarm.give(host, Input::Spread { subject: 0, bytes: bytes.clone() });
+            swarm.run(Duration::from_secs(2));
+            let said = std::mem::take(&mut swarm.said);
+            let heard = said.iter().filter(|said| said.what == Told::Heard(bytes.clone()));
+            let at: Vec<Time> = heard.map(|said| said.at).collect();
+            at[wanted - 1].since(began)
+        })
+        .collect();
+    times.sort();
+    times[times.len() / 2]
+}
+
+#[test]
+fn news_need_as_many_hops_as_an_epidemic_within_a_factor_of_two() {
+    let config = Config::lan("test");
+    // Each hop waits a little for other news, and then crosses the network.
+    let hop = config.batch + Duration::from_micros(375);
+    for members in [50, 200, 800] {
+        let (count, fanout) = (members as f64, config.fanout as f64);
+        // First it grows by this factor with each hop, and then those who are left are hit by chance.
+        let hops = count.ln() / (fanout + 1.0).ln() + count.ln() / fanout;
+        let ratio = spreads_in(members).as_secs_f64() / (hop.as_secs_f64() * hops);
+        assert!((0.5..2.0).contains(&ratio), "{ratio} times the law with {members} members");
+    }
+}

@@ -1,0 +1,7 @@
+//! Tests of the protocol simulators, one module for each.
+
+#![allow(clippy::unwrap_used, missing_docs, unreachable_pub)]
+
+mod commit;
+mod engines;
+mod gossip;

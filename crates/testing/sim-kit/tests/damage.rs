@@ -1,0 +1,17 @@
+//! Each kind of damage leaves one member that reaches a quorum.
+
+use sim_kit::damage::Damage;
+
+#[test]
+fn one_member_reaches_a_quorum_in_both_directions() {
+    for damage in Damage::ALL {
+        let (count, blocked) = (damage.members(), damage.blocked(0, 1));
+        let reach = |one: usize, other: usize| {
+            one == other || !blocked.contains(&(one, other)) && !blocked.contains(&(other, one))
+        };
+        let reaches = |one: usize| (0..count).filter(|other| reach(one, *other)).count();
+        assert!((1..count).any(|one| reaches(one) > count / 2), "{damage:?}: {blocked:?}");
+        let leader_does = reaches(0) > count / 2;
+        assert_eq!(leader_does, damage == Damage::Chained, "{damage:?}");
+    }
+}

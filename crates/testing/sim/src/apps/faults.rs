@@ -1,0 +1,113 @@
+//! Faults of processes with the production client: pauses, clocks, and connections that lose what
+//! matters.
+
+use super::UNEVEN_MAX;
+use super::process::Lost;
+use crate::events::{Event, World};
+use crate::options::Fault;
+use sim_kit::clock::UNIT;
+use sim_kit::partition::Cut;
+use std::time::Duration;
+
+impl World {
+    /// Lets a fault happen to one of the processes; `None` if it concerns members only. Otherwise
+    /// returns whether it was possible now.
+    #[allow(clippy::wildcard_enum_match_arm)] // all others concern members
+    pub(crate) fn hit_app(&mut self, fault: Fault) -> Option<bool> {
+        if self.apps.is_empty() {
+            return None;
+        }
+        let app = self.victim();
+        let session = self.app_timeout(app);
+        let lasts = self.between(session / 8, session * 5 / 2);
+        match fault {
+            Fault::ProgramPause if self.rng.percent(70) => self.apps[app].dozes = Some(lasts),
+            Fault::ProgramPause | Fault::SilentClient => self.pause_app(app, lasts),
+            Fault::ProgramKill => self.start_app(app, lasts / 4),
+            Fault::ProgramClock => {
+                let rate = self.app_rate();
+                let (now, process) = (self.now, &mut self.apps[app]);
+                process.clock.set_rate(now, rate);
+                process.wake_at = None;
+                self.plan_wake(app);
+            }
+            Fault::LostRequest => self.apps[app].loses = Some(Lost::Request),
+            Fault::LostAnswer => self.apps[app].loses = Some(Lost::Answer),
+            Fault::LinkLoss => {
+                let deaf = self.rng.one_in(2);
+                let link = self.apps[app].socket.as_ref().map(|socket| socket.link);
+                let Some(link) = link else { return Some(false) };
+                self.cut_app(link, deaf);
+            }
+            Fault::ClientPartition | Fault::SlowClient => {
+                let link = self.apps[app].socket.as_ref().map(|socket| socket.link);
+                let both = fault == Fault::ClientPartition;
+                let until = self.now + lasts;
+                let Some(link) = link.and_then(|link| self.links.get_mut(&link)) else {
+                    return Some(false);
+                };
+                link.held_until = until;
+                link.walled_until = if both { until } else { link.walled_until };
+            }
+            Fault::LonelyServer => {
+                let link = self.apps[app].socket.as_ref().map(|socket| socket.link);
+                let Some(link) = link.and_then(|link| self.links.get(&link)) else {
+                    return Some(false);
+                };
+                let (member, patience) = (link.member, self.options.manners().patience);
+                let hold = self.between(patience, patience * 3);
+                self.cut(Cut::Isolate, member, hold);
+            }
+            Fault::Meddling => {
+                let meddled = self.tell(app, |program, desk| {
+                    program.meddle(app, desk);
+                    Ok(())
+                });
+                return Some(self.apps[app].recipes.is_some() && meddled.is_ok());
+            }
+            _ => return None,
+        }
+        Some(true)
+    }
+
+    /// Draws a process, often one that has what others want: there a fault does the most harm.
+    fn victim(&mut self) -> usize {
+        let holds = |at: &usize| self.program.as_ref().is_some_and(|program| program.holds(*at));
+        let holders: Vec<usize> = (0..self.apps.len()).filter(holds).collect();
+        if !holders.is_empty() && self.rng.percent(60) {
+            return *self.rng.pick(&holders);
+        }
+        self.rng.below(self.apps.len() as u64) as usize
+    }
+
+    fn app_timeout(&self, app: usize) -> Duration {
+        let recipes = self.apps[app].recipes.as_ref();
+        recipes.map_or(self.options.tick * 4, |recipes| recipes.session().timeout())
+    }
+
+    /// The process does nothing for a while. What comes for it waits in its sockets.
+    pub(crate) fn pause_app(&mut self, app: usize, lasts: Duration) {
+        let until = self.now + lasts;
+        let process = &mut self.apps[app];
+        process.paused_until = process.paused_until.max(until);
+        self.show(|| format!("client {app} sleeps for {} ms", lasts.as_millis()));
+    }
+
+    /// Lets the connection of a process break. If it is `deaf`, nothing that is on its way arrives
+    /// any more.
+    pub(crate) fn cut_app(&mut self, id: u32, deaf: bool) {
+        let delay = self.around(Duration::from_millis(5));
+        let Some(link) = self.links.get_mut(&id) else { return };
+        link.is_deaf |= deaf;
+        let (sent, at) = (link.to_server_at.max(self.now), link.to_client_at.max(self.now));
+        self.schedule_at(at + delay, Event::ClientLost { link: id });
+        let delay = self.around(Duration::from_millis(5));
+        self.schedule_at(sent + delay, Event::ServerLost { link: id });
+    }
+
+    /// The speed that a member's clock may have when the faults have ended.
+    pub(crate) fn calm_rate(&mut self) -> u64 {
+        let off = if self.options.apps.is_some() { UNEVEN_MAX } else { UNIT / 20 };
+        self.rng.between(UNIT - off, UNIT + off)
+    }
+}

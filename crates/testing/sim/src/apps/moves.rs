@@ -1,0 +1,364 @@
+//! What a process does in the world: the same that the async driver of the production client does
+//! with sockets and timers, by events.
+
+use super::process::{Lost, Process, Socket};
+use crate::events::{Event, Owner, Step, World};
+use crate::programs::{Desk, Order, Program};
+use base::Time;
+use checker::Violation;
+use client_core::{
+    Config, ConnectString, Ctx, Input, LinkId, News, Output, RecipeId, Recipes, Session,
+};
+use std::time::Duration;
+use wire::OpCode;
+
+/// Something that a process does, or that happens to it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Deed {
+    /// It opens a session.
+    Begin,
+    /// A timer of the session may have expired.
+    Wake,
+    /// The attempt to connect has its outcome.
+    Dialed { link: u32 },
+    /// The session hears the next order of the program.
+    Obey,
+    /// A time has come that the program has asked for.
+    Alarm { name: u64 },
+}
+
+impl World {
+    pub(crate) fn schedule_deed(&mut self, after: Duration, app: usize, deed: Deed) {
+        let life = self.apps[app].life;
+        self.schedule(after, Event::App { app, life, deed });
+    }
+
+    /// Ends the process or its session, and begins another one after a while.
+    pub(crate) fn start_app(&mut self, app: usize, after: Duration) {
+        if let Some(socket) = self.apps[app].socket.take() {
+            self.close_client_end(socket.link);
+        }
+        let process = &mut self.apps[app];
+        process.life += 1;
+        process.orders.clear();
+        process.running.clear();
+        (process.recipes, process.wake_at) = (None, None);
+        (process.loses, process.dozes) = (None, None);
+        self.schedule_deed(after, app, Deed::Begin);
+    }
+
+    pub(crate) fn app_acts(&mut self, app: usize, deed: Deed) -> Step {
+        match deed {
+            Deed::Begin => self.open_session(app),
+            Deed::Wake if self.apps[app].wake_at.is_some_and(|at| at <= self.now) => {
+                self.apps[app].wake_at = None;
+                self.give(app, Input::TimerExpired)
+            }
+            Deed::Wake => Ok(()), // a later event has taken its place
+            Deed::Dialed { link } => self.dialed(app, link),
+            Deed::Obey => self.obey(app),
+            Deed::Alarm { name } => self.tell(app, |program, desk| program.alarm(app, name, desk)),
+        }
+    }
+
+    fn open_session(&mut self, app: usize) -> Step {
+        let names: Vec<String> = (0..self.sites.len()).map(|at| format!("member{at}")).collect();
+        let servers: ConnectString = names.join(",").parse().expect("they are good names");
+        let mut config = Config::new(servers);
+        // Members that have lost the leader serve for some ticks, which is often longer than this.
+        let drawn = self.options.tick * *self.rng.pick(&[2, 3, 4, 6, 16]);
+        // Only answers prove that a session lives, and a ping waits behind a write, which takes up to
+        // three rotations of a ring. With a shorter timeout no client could keep a lock.
+        let hops = if self.options.is_totem() { self.sites.len() as u32 * 3 } else { 0 };
+        config.session_timeout = drawn.max(self.options.manners().latency * hops * 3);
+        config.seed = self.rng.next_u64();
+        let process = &mut self.apps[app];
+        let local = process.clock.local(self.now);
+        process.recipes = Some(Recipes::new(Session::new(config, local)));
+        self.reached.sessions += 1;
+        self.tell(app, |program, desk| program.begin(app, desk))?;
+        self.plan_wake(app);
+        Ok(())
+    }
+
+    /// Calls the program for a client, and takes its orders.
+    pub(crate) fn tell(
+        &mut self,
+        app: usize,
+        call: impl FnOnce(&mut dyn Program, &mut Desk<'_>) -> Step,
+    ) -> Step {
+        let Some(mut program) = self.program.take() else { return Ok(()) };
+        let mut desk = self.desk();
+        let outcome = call(&mut *program, &mut desk).and_then(|()| program.check(&desk));
+        let (orders, marks) = (desk.orders, desk.marks);
+        self.program = Some(program);
+        for mark in marks {
+            *self.reached.marks.entry(mark).or_default() += 1;
+        }
+        for order in orders {
+            if let Order::Alarm(after, name) = order {
+                self.schedule_deed(after, app, Deed::Alarm { name });
+                continue;
+            }
+            self.apps[app].orders.push_back(order);
+            let delay = self.between(Duration::from_micros(1), Duration::from_micros(50));
+            self.schedule_deed(delay, app, Deed::Obey);
+        }
+        outcome
+    }
+
+    fn desk(&mut self) -> Desk<'_> {
+        Desk {
+            pace: self.options.think,
+            is_calm: self.healed,
+            has_even_clocks: self.options.apps.is_none_or(|apps| apps.even_clocks),
+            certain: self.apps.iter().map(|process| process.is_certain(self.now)).collect(),
+            numbers: &mut self.numbers,
+            rng: &mut self.rng,
+            orders: Vec::new(),
+            marks: Vec::new(),
+        }
+    }
+
+    fn obey(&mut self, app: usize) -> Step {
+        match self.apps[app].orders.pop_front() {
+            Some(Order::Begin(id, recipe)) => {
+                self.apps[app].running.insert(id);
+                self.take_turn(app, |recipes, now, out, news| {
+                    recipes.begin(now, id, recipe, out, news);
+                })
+            }
+            Some(Order::Stop(id)) => {
+                self.take_turn(app, |recipes, now, out, news| recipes.stop(now, id, out, news))
+            }
+            Some(Order::Ask(number, request)) => {
+                let ctx = Ctx(number);
+                self.give(app, Input::Submitted { ctx, request, deadline: None })
+            }
+            Some(Order::Alarm(..)) | None => Ok(()),
+        }
+    }
+
+    fn give(&mut self, app: usize, input: Input) -> Step {
+        self.take_turn(app, |recipes, now, out, news| recipes.handle(now, input, out, news))
+    }
+
+    /// Gives the session one input, and performs all its outputs before the next one.
+    fn take_turn(
+        &mut self,
+        app: usize,
+        turn: impl FnOnce(&mut Recipes, Time, &mut Vec<Output>, &mut Vec<(RecipeId, News)>),
+    ) -> Step {
+        let process = &mut self.apps[app];
+        let local = process.clock.local(self.now);
+        let (life, mut out, mut news) = (process.life, Vec::new(), Vec::new());
+        let Some(recipes) = &mut process.recipes else { return Ok(()) };
+        turn(recipes, local, &mut out, &mut news);
+        for output in out {
+            self.perform_for(app, output)?;
+        }
+        for (id, news) in news {
+            let text = format!("{news:?}");
+            self.note("news", app as u64, u64::from(id.0), text.as_bytes());
+            self.show(|| format!("client {app}: {text}"));
+            self.tell(app, |program, desk| program.news(app, id, news, desk))?;
+        }
+        self.tell_of_ends(app)?;
+        if self.apps[app].life == life {
+            self.end_session(app)?;
+        }
+        self.plan_wake(app);
+        Ok(())
+    }
+
+    /// Tells the program which recipes are over, after their last news.
+    fn tell_of_ends(&mut self, app: usize) -> Step {
+        let Process { recipes: Some(recipes), running, .. } = &mut self.apps[app] else {
+            return Ok(());
+        };
+        let over: Vec<RecipeId> = running.extract_if(.., |id| !recipes.is_running(*id)).collect();
+        for id in over {
+            self.tell(app, |program, desk| program.over(app, id, desk))?;
+        }
+        Ok(())
+    }
+
+    fn perform_for(&mut self, app: usize, output: Output) -> Step {
+        match output {
+            Output::Dial { link, host } => {
+                let member = host.name.trim_start_matches("member").parse().unwrap_or(0);
+                self.dial(app, link, member);
+            }
+            Output::Hangup { link } => {
+                if let Some(socket) = self.apps[app].socket.take_if(|socket| socket.id == link) {
+                    self.close_client_end(socket.link);
+                }
+            }
+            Output::Send { link, bytes } => self.send_for(app, link, bytes),
+            Output::Completed { ctx, outcome } => {
+                self.note("answer", app as u64, ctx.0, format!("{outcome:?}").as_bytes());
+                self.show(|| format!("client {app}: request {} has {outcome:?}", ctx.0));
+                self.tell(app, |program, desk| program.answer(app, ctx.0, outcome, desk))?;
+            }
+            Output::State(state) => {
+                self.note("state", app as u64, state as u64, &[]);
+                let id = self.apps[app].session();
+                self.show(|| format!("client {app}: session {id:#x} is {state:?}"));
+            }
+            // Programs have no watchers, and their sessions want no read-only servers.
+            Output::Event { .. } | Output::Probe { .. } => {}
+        }
+        Ok(())
+    }
+
+    /// Begins anew if the session is over.
+    fn end_session(&mut self, app: usize) -> Step {
+        let Some(recipes) = &self.apps[app].recipes else { return Ok(()) };
+        if !recipes.session().state().is_final() {
+            return Ok(());
+        }
+        if !recipes.is_idle() {
+            let what = format!("a recipe of client {app} goes on without a session: {recipes:?}");
+            return Err(Violation::new("recipe.outlives", what));
+        }
+        self.reached.refusals += 1;
+        let after = self.around(self.options.think);
+        self.start_app(app, after);
+        Ok(())
+    }
+
+    fn dial(&mut self, app: usize, id: LinkId, member: usize) {
+        let link = self.new_link(Owner::App(app), member);
+        self.apps[app].socket = Some(Socket::new(id, link));
+        let mut delay = self.between(Duration::from_micros(60), Duration::from_micros(500));
+        if let Some(wall) = self.links.get(&link).map(|link| link.walled_until) {
+            delay = delay.max(wall.since(self.now));
+        }
+        self.schedule_deed(delay, app, Deed::Dialed { link });
+    }
+
+    fn dialed(&mut self, app: usize, link: u32) -> Step {
+        let member = self.links.get(&link).map_or(0, |link| link.member);
+        let is_up = self.sites[member].host.is_some();
+        let Some(socket) = &mut self.apps[app].socket else { return Ok(()) };
+        if socket.link != link || socket.is_open {
+            return Ok(());
+        }
+        let id = socket.id;
+        if !is_up {
+            self.apps[app].socket = None;
+            return self.give(app, Input::ConnectFailed { link: id });
+        }
+        socket.is_open = true;
+        self.give(app, Input::Connected { link: id })
+    }
+
+    fn send_for(&mut self, app: usize, id: LinkId, bytes: Vec<u8>) {
+        let process = &mut self.apps[app];
+        let Some(link) = process.socket.as_ref().filter(|s| s.id == id).map(|s| s.link) else {
+            return;
+        };
+        let op = operation(&bytes);
+        let lost = if op.is_some_and(is_write) { process.loses.take() } else { None };
+        let dozes = if op.is_some_and(is_read) { process.dozes.take() } else { None };
+        if lost != Some(Lost::Request) {
+            self.send_to_server(link, bytes);
+        }
+        if let Some(lost) = lost {
+            self.show(|| format!("client {app}: loses {lost:?}"));
+            self.cut_app(link, true);
+        }
+        if let Some(lasts) = dozes {
+            self.pause_app(app, lasts);
+        }
+    }
+
+    /// Bytes have come from the server.
+    pub(crate) fn app_receives(&mut self, app: usize, link: u32, bytes: &[u8]) -> Step {
+        let socket = self.apps[app].socket.as_mut().filter(|socket| socket.link == link);
+        let Some(socket) = socket else { return Ok(()) };
+        socket.frames.buffer.extend_from_slice(bytes);
+        // The session may close the connection after any frame; the rest is then ignored.
+        while let Some(socket) = self.apps[app].socket.as_mut().filter(|s| s.link == link) {
+            let id = socket.id;
+            match socket.frames.next_frame() {
+                Ok(Some(frame)) => self.give(app, Input::Received { link: id, frame })?,
+                Ok(None) => break,
+                Err(error) => return Err(Violation::new("frame", error.to_string())),
+            }
+        }
+        Ok(())
+    }
+
+    /// The process learns that its connection is gone.
+    pub(crate) fn app_lost(&mut self, app: usize, link: u32) -> Step {
+        let Some(socket) = self.apps[app].socket.take_if(|socket| socket.link == link) else {
+            return Ok(());
+        };
+        let id = socket.id;
+        let input = if socket.is_open {
+            Input::Disconnected { link: id }
+        } else {
+            Input::ConnectFailed { link: id }
+        };
+        self.give(app, input)
+    }
+
+    /// Plans an event for the session's deadline.
+    pub(crate) fn plan_wake(&mut self, app: usize) {
+        let process = &mut self.apps[app];
+        let Some(deadline) = process.recipes.as_ref().and_then(Recipes::deadline) else { return };
+        let at = process.clock.world(deadline).max(self.now);
+        if process.wake_at.is_none_or(|earlier| at < earlier) {
+            process.wake_at = Some(at);
+            let life = process.life;
+            self.schedule_at(at, Event::App { app, life, deed: Deed::Wake });
+        }
+    }
+
+    /// Whether all clients with recipes have had what they wanted, and have left no node behind.
+    pub(crate) fn apps_have_left(&self) -> bool {
+        let is_done = |app| self.program.as_ref().is_none_or(|program| program.is_done(app));
+        (0..self.apps.len()).all(is_done) && self.left_nodes().is_some_and(|left| left.is_empty())
+    }
+
+    /// The ephemeral nodes that there are, as the leader knows them, or any member of a ring; `None`
+    /// without one.
+    fn left_nodes(&self) -> Option<Vec<String>> {
+        let leads = |member: &&usize| {
+            let site = &self.sites[**member];
+            site.serves() && (site.leads() || self.options.orders_requests())
+        };
+        let leader = self.core.iter().find(leads)?;
+        let tree = &self.sites[*leader].host.as_ref()?.shared.0.borrow().tree;
+        Some(tree.sessions().flat_map(|(session, _)| tree.ephemerals(session)).collect())
+    }
+
+    /// What keeps a client from being done, for the report of a failure.
+    pub(crate) fn unserved_apps(&self) -> Vec<String> {
+        let Some(program) = &self.program else { return Vec::new() };
+        let describe = |(at, process): (usize, &Process)| {
+            let state = process.recipes.as_ref().map(|recipes| recipes.session().state());
+            format!("client {at}, {state:?}: {}", program.describe(at))
+        };
+        let waiting = self.apps.iter().enumerate().filter(|(at, _)| !program.is_done(*at));
+        let left = self.left_nodes().into_iter().flatten().map(|path| format!("{path} is left"));
+        waiting.map(describe).chain(left).collect()
+    }
+}
+
+/// What a frame from the client asks for.
+fn operation(frame: &[u8]) -> Option<OpCode> {
+    let op = frame.get(8..12)?.try_into().map(i32::from_be_bytes).ok()?;
+    OpCode::from_number(op)
+}
+
+fn is_write(op: OpCode) -> bool {
+    use OpCode::{Create, Create2, CreateContainer, Delete, Multi, SetData};
+    matches!(op, Create | Create2 | CreateContainer | Delete | Multi | SetData)
+}
+
+fn is_read(op: OpCode) -> bool {
+    use OpCode::{Exists, GetChildren, GetChildren2, GetData};
+    matches!(op, Exists | GetChildren | GetChildren2 | GetData)
+}

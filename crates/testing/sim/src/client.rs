@@ -1,0 +1,335 @@
+//! A client: keeps a session over changing connections, and records everything that it sends and
+//! receives for `check`.
+
+use crate::codec;
+use crate::workload::Workload;
+use base::{Rng, Time};
+use checker::{Connection, Fate, Frame, Op, Request, Violation};
+use jute::{Decode, Encode, Reader};
+use std::collections::VecDeque;
+use std::time::Duration;
+use wire::{ConnectRequest, ConnectResponse, ReplyHeader, xid};
+
+/// Whether the client has a connection, given by its link, and whether a session is open on it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Phase {
+    Away,
+    Connecting(u32),
+    Open(u32),
+}
+
+/// What a frame from the server tells the client.
+pub(crate) enum Seen {
+    Opened {
+        renewed: bool,
+        /// Whether the server has no quorum, and so accepts reads only.
+        reads_alone: bool,
+    },
+    Refused,
+    /// The server has applied everything up to this zxid, as a reply or an event shows.
+    State {
+        zxid: i64,
+        /// Whether the frame answers a linearizable read.
+        linearizable: bool,
+    },
+    /// The server has closed the session, as the client requested.
+    Closed,
+    Nothing,
+}
+
+/// A client, and the record of its connections.
+pub(crate) struct Client {
+    pub(crate) phase: Phase,
+    pub(crate) session: i64,
+    password: [u8; wire::PASSWORD_SIZE],
+    pub(crate) timeout: Duration,
+    timeout_asked: i32,
+    last_xid: i32,
+    pub(crate) last_zxid: i64,
+    pub(crate) outstanding: VecDeque<(i32, Op)>,
+    input: Vec<u8>,
+    record: Option<Connection>,
+    pub(crate) last_sent: Time,
+    /// How long the client had been silent before its last request.
+    pub(crate) was_silent: Duration,
+    pub(crate) last_heard: Time,
+    pub(crate) silent_until: Time,
+    pub(crate) workload: Workload,
+    /// User and password, and the id that access lists have for them.
+    pub(crate) user: Option<(String, String)>,
+    /// Requests that the client sends before it draws any from its workload.
+    pub(crate) script: VecDeque<Op>,
+    /// The records of earlier connections.
+    pub(crate) history: Vec<Connection>,
+    /// Whether the server has closed the session, as the client requested.
+    pub(crate) closed: bool,
+    /// Whether the client has closed its session for good, at the end of a run.
+    pub(crate) retired: bool,
+    /// Whether this is the operator, who only changes the members.
+    pub(crate) operates: bool,
+    /// Whether the client's reads must show everything that any client has seen.
+    pub(crate) linearizable: bool,
+    /// Whether the client accepts a read-only server.
+    pub(crate) takes_read_only: bool,
+    /// Whether the client has disappeared without closing its session.
+    pub(crate) gone: bool,
+}
+
+impl Client {
+    pub(crate) fn new(
+        timeout_ms: i32,
+        workload: Workload,
+        user: Option<(String, String)>,
+    ) -> Client {
+        Client {
+            phase: Phase::Away,
+            session: 0,
+            password: [0; wire::PASSWORD_SIZE],
+            timeout: Duration::ZERO,
+            timeout_asked: timeout_ms,
+            last_xid: 0,
+            last_zxid: 0,
+            outstanding: VecDeque::new(),
+            input: Vec::new(),
+            record: None,
+            last_sent: Time::ZERO,
+            was_silent: Duration::ZERO,
+            last_heard: Time::ZERO,
+            silent_until: Time::ZERO,
+            workload,
+            user,
+            script: VecDeque::new(),
+            history: Vec::new(),
+            closed: false,
+            retired: false,
+            operates: false,
+            linearizable: false,
+            takes_read_only: false,
+            gone: false,
+        }
+    }
+
+    pub(crate) fn link(&self) -> Option<u32> {
+        match self.phase {
+            Phase::Away => None,
+            Phase::Connecting(link) | Phase::Open(link) => Some(link),
+        }
+    }
+
+    /// Begins a connection, and returns the first bytes for the server. Replies must have at least
+    /// the zxid `at_least`; `logged` is the last zxid that any member has logged.
+    pub(crate) fn connect(
+        &mut self,
+        link: u32,
+        now: Time,
+        rng: &mut Rng,
+        (at_least, logged): (i64, i64),
+    ) -> Vec<u8> {
+        self.phase = Phase::Connecting(link);
+        (self.last_sent, self.last_heard) = (now, now);
+        self.was_silent = Duration::ZERO;
+        self.input.clear();
+        let request = ConnectRequest {
+            protocol_version: 0,
+            last_zxid_seen: self.last_zxid,
+            timeout_ms: self.timeout_asked,
+            session_id: self.session,
+            password: &self.password,
+            read_only: Some(self.takes_read_only),
+        };
+        let mut bytes = codec::frame(|out| request.encode(out));
+        if self.linearizable {
+            bytes.extend(auth_frame("reads", b"linearizable"));
+        }
+        let mut ids = Vec::new();
+        if let Some((credentials, id)) = &self.user {
+            ids.push(("digest".into(), id.clone()));
+            if self.operates {
+                ids.push(("super".into(), String::new()));
+            }
+            bytes.extend(auth_frame("digest", credentials.as_bytes()));
+        }
+        self.record = Some(Connection {
+            session: self.session,
+            began: logged,
+            ids,
+            requests: Vec::new(),
+            frames: Vec::new(),
+            fate: Fate::Broken,
+            disk_failed: false,
+            read_only: false,
+        });
+        if self.session != 0 && self.workload.watches {
+            let lists = crate::workload::set_watches(rng, self.last_zxid);
+            bytes.extend(self.send_as(xid::SET_WATCHES, Op::SetWatches(lists), at_least));
+        }
+        bytes
+    }
+
+    /// Records the next request, and returns its bytes. Its reply must have at least the zxid
+    /// `at_least`.
+    pub(crate) fn send(&mut self, op: Op, now: Time, at_least: i64) -> Vec<u8> {
+        self.was_silent = now.since(self.last_sent);
+        self.last_sent = now;
+        let xid = if op == Op::Ping {
+            xid::PING
+        } else {
+            self.last_xid += 1;
+            self.last_xid
+        };
+        self.send_as(xid, op, at_least)
+    }
+
+    fn send_as(&mut self, xid: i32, op: Op, at_least: i64) -> Vec<u8> {
+        let bytes = codec::request(xid, &op);
+        if let Some(record) = &mut self.record {
+            record.requests.push(Request { xid, op: op.clone(), told: at_least });
+        }
+        self.outstanding.push_back((xid, op));
+        bytes
+    }
+
+    /// Takes bytes from the server, and returns what each whole frame in them tells.
+    pub(crate) fn receive(&mut self, bytes: &[u8], now: Time) -> Result<Vec<Seen>, Violation> {
+        self.last_heard = now;
+        self.input.extend_from_slice(bytes);
+        let mut seen = Vec::new();
+        while let Some(head) = self.input.first_chunk::<4>() {
+            let end = 4 + u32::from_be_bytes(*head) as usize;
+            if self.input.len() < end {
+                break;
+            }
+            let frame: Vec<u8> = self.input.drain(..end).skip(4).collect();
+            let one = match self.phase {
+                Phase::Connecting(link) => self.opened(&frame, link)?,
+                Phase::Open(_) => self.frame(&frame)?,
+                Phase::Away => Seen::Nothing,
+            };
+            seen.push(one);
+        }
+        Ok(seen)
+    }
+
+    fn opened(&mut self, frame: &[u8], link: u32) -> Result<Seen, Violation> {
+        let malformed = |_| Violation::new("handshake", format!("{frame:x?}"));
+        let response = ConnectResponse::decode(&mut Reader::new(frame)).map_err(malformed)?;
+        if response.session_id == 0 {
+            return Ok(Seen::Refused);
+        }
+        if self.session != 0 && response.session_id != self.session {
+            let what = format!("{:#x} was renewed as {:#x}", self.session, response.session_id);
+            return Err(Violation::new("session.id", what));
+        }
+        let reads_alone = response.read_only == Some(true);
+        if reads_alone && !self.takes_read_only {
+            let what = format!("{:#x} is read-only unasked", response.session_id);
+            return Err(Violation::new("session.read_only", what));
+        }
+        let renewed = self.session != 0;
+        self.phase = Phase::Open(link);
+        self.session = response.session_id;
+        self.password = response.password;
+        self.timeout = Duration::from_millis(response.timeout_ms as u64);
+        if let Some(record) = &mut self.record {
+            (record.session, record.read_only) = (self.session, reads_alone);
+        }
+        Ok(Seen::Opened { renewed, reads_alone })
+    }
+
+    fn frame(&mut self, frame: &[u8]) -> Result<Seen, Violation> {
+        let malformed = |_| Violation::new("frame", format!("{frame:x?}"));
+        let mut reader = Reader::new(frame);
+        let header = ReplyHeader::decode(&mut reader).map_err(malformed)?;
+        if header.xid == xid::AUTH {
+            return match header.err {
+                0 => Ok(Seen::Nothing),
+                err => Err(Violation::new("auth", format!("error {err}"))),
+            };
+        }
+        if header.xid == xid::NOTIFICATION {
+            let kind = reader.int().map_err(malformed)?;
+            let state = reader.int().map_err(malformed)?;
+            let path = reader.string().map_err(malformed)?.unwrap_or_default().into_owned();
+            if state != 3 || !reader.is_empty() {
+                return Err(Violation::new("frame", format!("{frame:x?}")));
+            }
+            self.keep(Frame::Event { zxid: header.zxid, kind, path });
+            self.last_zxid = self.last_zxid.max(header.zxid);
+            return Ok(Seen::State { zxid: header.zxid, linearizable: false });
+        }
+        let Some((xid, op)) = self.outstanding.pop_front() else {
+            return Err(Violation::new("reply.unasked", format!("{header:?}")));
+        };
+        if xid != header.xid {
+            let what = format!("expected a reply to {xid}, {op:?}, received {header:?}");
+            return Err(Violation::new("reply.order", what));
+        }
+        let ReplyHeader { zxid, err, .. } = header;
+        let linearizable = self.linearizable && op.shows_nodes();
+        let body = codec::body(&op, err, &mut reader);
+        self.keep(Frame::Reply { xid, zxid, err, body });
+        self.last_zxid = self.last_zxid.max(zxid);
+        Ok(if op == Op::Close && err == 0 {
+            Seen::Closed
+        } else {
+            Seen::State { zxid, linearizable }
+        })
+    }
+
+    /// Whether the client is connected to a read-only server.
+    pub(crate) fn reads_alone(&self) -> bool {
+        self.record.as_ref().is_some_and(|record| record.read_only)
+    }
+
+    fn keep(&mut self, frame: Frame) {
+        if let Some(record) = &mut self.record {
+            record.frames.push(frame);
+        }
+    }
+
+    /// Records that the server's disk has failed, so that it may refuse writes from now on.
+    pub(crate) fn disk_failed(&mut self) {
+        if let Some(record) = &mut self.record {
+            record.disk_failed = true;
+        }
+    }
+
+    /// Ends the record of the connection, which is gone.
+    pub(crate) fn disconnected(&mut self, fate: Fate) {
+        self.phase = Phase::Away;
+        self.outstanding.clear();
+        self.input.clear();
+        // Only the read-only server itself knows a session that it has opened.
+        if std::mem::take(&mut self.closed) || self.reads_alone() {
+            self.forget_session();
+        }
+        if let Some(mut record) = self.record.take() {
+            record.fate = fate;
+            self.history.push(record);
+        }
+    }
+
+    /// Forgets the session, which has ended. The next connection opens a new one.
+    pub(crate) fn forget_session(&mut self) {
+        self.session = 0;
+        self.password = [0; wire::PASSWORD_SIZE];
+        self.last_xid = 0;
+    }
+
+    /// The next request: from the script, or else drawn from the workload.
+    pub(crate) fn next_op(&mut self, rng: &mut Rng) -> Op {
+        if let Some(op) = self.script.pop_front() {
+            return op;
+        }
+        let user = self.user.as_ref().map(|(_, id)| id.as_str());
+        if rng.one_in(150) { Op::Close } else { self.workload.next(rng, user) }
+    }
+}
+
+/// An auth request. It proves who the client is, or chooses how its reads are served.
+fn auth_frame(scheme: &str, auth: &[u8]) -> Vec<u8> {
+    codec::frame(|out| {
+        wire::RequestHeader { xid: xid::AUTH, op: 100 }.encode(out);
+        jute::Writer::new(out).int(0).string(scheme).buffer(Some(auth));
+    })
+}

@@ -1,0 +1,179 @@
+//! Disks that are damaged or lost, trees that differ, and what an operator does about them.
+//!
+//! A member that finds damage refuses to start, and names the file. The operator then replaces its
+//! disk. What remains is only a mark that the member had a database, so that it does not vote like
+//! a new one.
+
+use crate::events::{Step, World};
+use crate::options::Fault;
+use crate::power::PoweredDisk;
+use base::Zxid;
+use checker::Violation;
+use std::path::PathBuf;
+use storage::simulated::MetadataMode;
+use storage::{Disk, list_logs, list_snapshots};
+use wire::{Txn, TxnHeader, TxnRecord};
+
+impl World {
+    /// Whether every configuration still has a quorum with intact disks if this member loses its
+    /// own. A member that has lost its disk counts again once it serves.
+    fn bears_loss_of(&self, member: usize) -> bool {
+        if self.options.ensemble.is_none() {
+            return true;
+        }
+        // Over Raft a member that has lost its disk never comes back.
+        if self.is_changing() || self.options.has_journal() {
+            return false;
+        }
+        let mut whole = self.whole();
+        whole.retain(|other| *other != member);
+        let configurations = self.configurations();
+        configurations.iter().all(|configuration| self.is_quorum(configuration, &whole))
+    }
+
+    /// The members whose disks are neither damaged nor lost.
+    pub(crate) fn whole(&self) -> Vec<usize> {
+        let is_whole = |member: &usize| {
+            let site = &self.sites[*member];
+            !site.lost && site.flipped.is_none() && !site.is_diverged
+        };
+        (0..self.sites.len()).filter(is_whole).collect()
+    }
+
+    /// Replaces a member's disk by an empty one. If the member has no vote in any configuration, it
+    /// sometimes loses the mark as well, and comes back like a new one.
+    pub(crate) fn wipe(&mut self, member: usize) -> bool {
+        if !self.bears_loss_of(member) {
+            return false;
+        }
+        let power = self.rng.one_in(2);
+        self.crash(member, power);
+        let id = self.sites[member].node.0.cast_signed();
+        let votes = self.configurations().iter().any(|configuration| configuration.votes(id));
+        let is_marked = votes || self.rng.one_in(2);
+        self.replace_disk(member, is_marked);
+        true
+    }
+
+    /// Replaces the member's disk as an operator would: with the files that lie outside of the lost
+    /// data.
+    pub(crate) fn replace_disk(&mut self, member: usize, is_marked: bool) {
+        self.note("replace", member as u64, u64::from(is_marked), &[]);
+        self.reached.replaced_disks += 1;
+        let strict = self.options.strict_names;
+        let mode = if strict { MetadataMode::Strict } else { MetadataMode::Ordered };
+        let site = &mut self.sites[member];
+        let disk = PoweredDisk::new(mode);
+        for name in [DATABASE_MARK, wire::quorum::CONFIGURATION, wire::quorum::NEXT_CONFIGURATION] {
+            let path = site.dirs.data.join(name);
+            let text = site.disk.inner().contents(&path);
+            if let Some(text) = text.filter(|_| is_marked || name != DATABASE_MARK) {
+                disk.inner().install(&path, &text);
+            }
+        }
+        site.disk = disk;
+        site.forget();
+    }
+
+    /// Checks why a member has refused to start on its damaged disk, and replaces the disk. The
+    /// reason must name a file on it.
+    pub(crate) fn refused(&mut self, member: usize, reason: &str) -> Step {
+        let logs = self.sites[member].dirs.logs();
+        if !reason.contains(&*logs.to_string_lossy()) {
+            let what = format!("the reason names no file of the damaged disk: {reason:?}");
+            return Err(Violation::new("recovery.refused", what));
+        }
+        self.reached.refused_starts += 1;
+        self.replace_disk(member, true);
+        Ok(())
+    }
+
+    /// Changes a node that no client reads in the tree of a follower.
+    pub(crate) fn diverge(&mut self, member: usize) -> bool {
+        let site = &self.sites[member];
+        let is_possible = site.serves() && !site.leads() && self.bears_loss_of(member);
+        let Some(host) = site.host.as_ref().filter(|_| is_possible) else { return false };
+        let txn = Txn::SetData {
+            path: "/zookeeper".into(),
+            data: Some(b"x"),
+            version: 1,
+            reconfig: false,
+        };
+        let shared = host.shared.clone();
+        self.sites[member].is_diverged = true;
+        let tree = &mut shared.0.borrow_mut().tree;
+        let (zxid, op) = (tree.last_txn().0, txn.op().number());
+        let header = TxnHeader { client_id: 0, cxid: 0, zxid, time: 0, op };
+        tree.apply(&TxnRecord { header, txn, digest: None }, &mut |_| {});
+        true
+    }
+
+    /// A member has seen a digest that is not that of its tree. It must have a reason, and must have
+    /// stopped serving. The operator then restarts it, which moves its data aside.
+    pub(crate) fn saw_wrong_digest(&mut self, member: usize, zxid: Zxid) -> Step {
+        let site = &mut self.sites[member];
+        if !std::mem::take(&mut site.is_diverged) {
+            return Err(Violation::new("digest", format!("the digest does not match at {zxid}")));
+        }
+        if site.serves() {
+            let what = format!("member {} serves a tree that differs at {zxid}", site.node.0);
+            return Err(Violation::new("digest.served", what));
+        }
+        self.crash(member, false);
+        self.replace_disk(member, true);
+        Ok(())
+    }
+
+    /// Restores the flipped bit. The member has started in spite of it, so it did not need that
+    /// file and will not read it again.
+    pub(crate) fn undo_the_flip(&mut self, member: usize) {
+        if let Some((path, bit)) = self.sites[member].flipped.take() {
+            self.sites[member].disk.inner().flip_bit(&path, bit);
+        }
+    }
+
+    /// Flips a bit in durable data, which the next start must notice if it needs that data.
+    pub(crate) fn flip_a_bit(&mut self, member: usize) {
+        if self.healed || !self.options.has(Fault::BitFlip) || !self.rng.one_in(3) {
+            return;
+        }
+        if !self.bears_loss_of(member) {
+            return;
+        }
+        let Some((path, range)) = self.sealed_bytes(member) else { return };
+        let bit = self.rng.between(range.0 * 8, range.1 * 8 - 1);
+        if self.sites[member].disk.inner().flip_bit(&path, bit) {
+            self.sites[member].flipped = Some((path.clone(), bit));
+            *self.reached.faults.entry(Fault::BitFlip).or_default() += 1;
+            self.note("flip", bit, 0, path.to_string_lossy().as_bytes());
+            self.show(|| format!("flip {} byte {}", path.display(), bit / 8));
+        }
+    }
+
+    /// A file, and a range of it that any reader can know to have been durable. In the last log
+    /// that is all before its durable mark; in earlier logs and in snapshots it is everything.
+    fn sealed_bytes(&mut self, member: usize) -> Option<(PathBuf, (u64, u64))> {
+        let site = &self.sites[member];
+        let disk = site.disk.inner().clone();
+        let dir = site.dirs.logs();
+        let logs = list_logs(&disk, &dir).ok()?;
+        let snapshots = list_snapshots(&disk, &dir).ok()?;
+        let mut ranges: Vec<(PathBuf, (u64, u64))> = Vec::new();
+        for (index, log) in logs.iter().enumerate() {
+            let bytes = disk.contents(&log.path)?;
+            let mark = bytes.get(8..16).and_then(|b| b.try_into().ok()).map(u64::from_be_bytes)?;
+            let end = if index + 1 < logs.len() { log.len } else { mark };
+            if end > HEADER_BYTES && end <= log.len {
+                ranges.push((log.path.clone(), (HEADER_BYTES, end)));
+            }
+        }
+        ranges.extend(snapshots.into_iter().map(|file| (file.path, (0, file.len))));
+        ranges.retain(|(path, range)| range.1 > range.0 && disk.exists(path).unwrap_or(false));
+        if ranges.is_empty() { None } else { Some(self.rng.pick(&ranges).clone()) }
+    }
+}
+
+const HEADER_BYTES: u64 = 16;
+/// The file that says that the member had a database. It lies outside of the data that is lost with
+/// a disk. A member with the mark and without a database does not vote.
+const DATABASE_MARK: &str = "quorate.database";

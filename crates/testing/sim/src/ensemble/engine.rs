@@ -1,0 +1,66 @@
+//! The configuration of a simulated member's engine.
+
+use super::Engine;
+use crate::options::Options;
+use base::NodeId;
+use node::{EngineConfig, PaxosConfig, RaftConfig, TotemConfig};
+use protocol_sim::engines::{Setup, membership};
+use sim_kit::net::GROUP;
+use wire::quorum::Membership;
+
+impl Options {
+    /// The settings of a member's engine. `kept` are the configurations on its disk: the committed
+    /// one, and a later one that was seen.
+    pub(crate) fn engine(
+        &self,
+        node: NodeId,
+        listed: Option<&Setup>,
+        kept: [Option<Membership>; 2],
+    ) -> EngineConfig {
+        let (Some(ensemble), Some(listed)) = (&self.ensemble, listed) else {
+            return EngineConfig::Solo;
+        };
+        // The first configuration does not have nodes that may join later.
+        let first = membership(listed);
+        let known = ensemble.file(listed, node);
+        let own = known.server(node.0.cast_signed()).expect("a member is in its own configuration");
+        match &ensemble.engine {
+            Engine::Zab => {}
+            Engine::Raft(limits) => {
+                let mut config = RaftConfig::new(own, 1, first).expect("every ensemble has voters");
+                config.engine.limits = *limits;
+                return EngineConfig::Raft(Box::new(config));
+            }
+            Engine::Paxos(limits) => {
+                let mut config =
+                    PaxosConfig::new(own, 1, first).expect("every ensemble has voters");
+                config.engine.limits = *limits;
+                config.engine.priority = (ensemble.preferred == Some(node)).into();
+                return EngineConfig::Paxos(Box::new(config));
+            }
+            Engine::Totem(limits) => {
+                let mut config =
+                    TotemConfig::new(own, 1, first).expect("every ensemble has voters");
+                config.engine.limits = *limits;
+                // A token visits all members, and the latency may be a tenth of this time.
+                config.engine.timing = totem::Timing::of(limits.election_timeout * 5);
+                if let Some(udp) = ensemble.udp.filter(|udp| udp.except != Some(node)) {
+                    config.engine.use_udp(udp.has_group.then(|| GROUP.to_owned()));
+                }
+                return EngineConfig::Totem(Box::new(config));
+            }
+            Engine::Other(other) => return (other.config)(node, &first),
+        }
+        let [committed, last_seen] = kept;
+        EngineConfig::Zab(Box::new(zab::Config {
+            me: node,
+            committed: committed.unwrap_or(known),
+            observer_port: None,
+            last_seen,
+            reconfig: ensemble.reconfig,
+            multi_address: false,
+            listen_on_all: false,
+            limits: ensemble.limits,
+        }))
+    }
+}

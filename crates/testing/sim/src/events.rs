@@ -1,0 +1,482 @@
+//! The world: members on their machines, clients, the links between all of them, and one queue of
+//! events.
+//!
+//! A server alone is one member without a net; an ensemble has several. Time is simulated, and
+//! everything random comes from one generator, so a seed always gives the same run. The events of
+//! members are handled in `server`, those of the net in `peers`, those of clients in `crowd`, and
+//! faults in `chaos` and `ensemble_faults`.
+
+use crate::apps::{Deed, Process};
+use crate::client::Client;
+use crate::ensemble::Ensemble;
+use crate::ledger::Ledger;
+use crate::options::Options;
+use crate::programs::Program;
+use crate::report::{Ending, Reached, Report};
+use crate::scaling::Files;
+use crate::shown::Shown;
+use crate::site::Site;
+use base::{ConnectionId, NodeId, Rng, Time, WallTime};
+use broadcast::LinkId;
+use checker::{Connection, Frame, History, ModelConfig, SeenTree, Violation};
+use sim_kit::Lines;
+use sim_kit::chance;
+use sim_kit::hash::{hash_bytes, mix};
+use sim_kit::net::{self, Net};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Duration;
+use storage::simulated::MetadataMode;
+use storage::{Compression, LogOptions};
+
+/// An event in the queue.
+#[derive(Clone, Debug)]
+pub(crate) enum Event {
+    /// A client's connection reaches the server.
+    Accept {
+        link: u32,
+    },
+    /// The next piece of data arrives at the server.
+    ToServer {
+        link: u32,
+    },
+    ToClient {
+        link: u32,
+    },
+    /// The server learns that the link is gone.
+    ServerLost {
+        link: u32,
+    },
+    ClientLost {
+        link: u32,
+    },
+    /// A member does something, unless it has restarted since the event was planned.
+    Member {
+        member: usize,
+        start: u64,
+        act: Act,
+    },
+    Start {
+        member: usize,
+    },
+    /// An event of the net between members.
+    Net(net::Event),
+    Client {
+        client: usize,
+    },
+    /// A client that runs recipes does something, unless it has begun anew since.
+    App {
+        app: usize,
+        life: u64,
+        deed: Deed,
+    },
+    Fault,
+    /// A planned fault happens, given by its index in the plan.
+    Strike {
+        index: usize,
+    },
+    /// The end of a fault, or a later part of it.
+    Mend(crate::ensemble_faults::Mend),
+    /// All faults end.
+    Heal,
+    /// The world checks whether all clients have been served, which ends the run.
+    Settle,
+}
+
+/// Something that a member does, or its server for it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Act {
+    /// The member handles what is in its inbox, and its timers that have expired.
+    Cycle,
+    /// The journal's sync ends.
+    Commit,
+    SnapshotStep,
+    /// The server closes idle connections, and the world checks how long sessions were silent.
+    Sweep,
+    /// The server reads from the disk what the member has asked for.
+    Read,
+    /// The next piece of a state leaves on the link.
+    Piece {
+        link: LinkId,
+    },
+}
+
+/// Whose connection it is, by index.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Owner {
+    /// One of those that send any requests, and have all replies judged.
+    Client(usize),
+    /// One of those that run recipes.
+    App(usize),
+}
+
+/// A connection between a client and a server.
+pub(crate) struct Link {
+    pub(crate) owner: Owner,
+    /// The member that the client is connected to.
+    pub(crate) member: usize,
+    /// The name that the server has given the connection, once it has accepted it.
+    pub(crate) connection: Option<ConnectionId>,
+    /// Whether each side still has its end open. One may close long before the other notices.
+    pub(crate) server_up: bool,
+    pub(crate) client_up: bool,
+    /// Pieces of data on their way, oldest first.
+    pub(crate) to_server: VecDeque<Vec<u8>>,
+    pub(crate) to_client: VecDeque<Vec<u8>>,
+    /// When the last piece in each direction arrives. Later ones must not overtake it.
+    pub(crate) to_server_at: Time,
+    pub(crate) to_client_at: Time,
+    /// The number of bytes on their way to the client.
+    pub(crate) in_flight: usize,
+    /// The client does not read from the connection before this time.
+    pub(crate) held_until: Time,
+    /// Nothing that the client sends arrives before this time.
+    pub(crate) walled_until: Time,
+    /// Whether all further bytes to the client are lost.
+    pub(crate) is_deaf: bool,
+}
+
+/// Everything that a run consists of. `sites` and `clients` are given by index everywhere.
+pub(crate) struct World {
+    pub(crate) options: Options,
+    pub(crate) rng: Rng,
+    pub(crate) now: Time,
+    queue: BTreeMap<(Time, u64), Event>,
+    sequence: u64,
+    pub(crate) sites: Vec<Site>,
+    pub(crate) net: Net,
+    pub(crate) clients: Vec<Client>,
+    pub(crate) apps: Vec<Process>,
+    /// What the clients with recipes do. It is away while it is called.
+    pub(crate) program: Option<Box<dyn Program>>,
+    /// The last number that a recipe or a request of the program has got.
+    pub(crate) numbers: u32,
+    pub(crate) links: BTreeMap<u32, Link>,
+    pub(crate) next_link: u32,
+    /// All entries that any member has logged, and which of them are decided.
+    pub(crate) ledger: Ledger,
+    pub(crate) trees: Vec<SeenTree>,
+    pub(crate) shown: Shown,
+    /// Sessions that some member has ended, so that any member may refuse them.
+    pub(crate) ended: BTreeSet<i64>,
+    /// Local sessions that another member was asked for before their upgrade was in the order. It is
+    /// right to refuse them, also if the upgrade comes before the client has the answer.
+    pub(crate) asked_while_local: BTreeSet<i64>,
+    /// Sessions that a member did not know yet when it last refused them. It may have caught up by
+    /// the time that the refusal reaches the client.
+    pub(crate) refused_unknown: BTreeSet<(usize, i64)>,
+    /// When any member last heard from the client of each session.
+    pub(crate) heard: BTreeMap<i64, Time>,
+    /// The earliest time at which the node with each path may expire.
+    pub(crate) expiries: BTreeMap<String, Time>,
+    /// When the operator last asked for a change of the members.
+    pub(crate) changed_at: Time,
+    /// Up to this entry, changes of the members have ended. Only kept over an engine that follows them
+    /// behind the service.
+    pub(crate) changes_ended: i64,
+    /// What the members' files list; `None` for a standalone server.
+    pub(crate) files: Option<Files>,
+    /// When a member last began to lead.
+    pub(crate) led_since: Time,
+    /// The members for which the faults end.
+    pub(crate) core: Vec<usize>,
+    pub(crate) healed: bool,
+    pub(crate) healed_at: Time,
+    pub(crate) settle_by: Time,
+    pub(crate) reached: Reached,
+    pub(crate) ending: Option<Ending>,
+    hash: u64,
+    pub(crate) lines: Lines,
+}
+
+pub(crate) type Step = Result<(), Violation>;
+
+impl World {
+    /// A world before the first start of a member.
+    pub(crate) fn new(seed: u64, options: Options, lines: Lines) -> World {
+        let mode = if options.strict_names { MetadataMode::Strict } else { MetadataMode::Ordered };
+        let nodes = options.ensemble.as_ref().map_or(vec![NodeId(1)], Ensemble::everyone);
+        let site = |node: &NodeId| Site::new(*node, mode, options.keeper(*node));
+        let sites: Vec<Site> = nodes.iter().map(site).collect();
+        let ledger = if options.orders_requests() {
+            Ledger::of_requests()
+        } else if options.has_journal() {
+            Ledger::by_terms()
+        } else {
+            Ledger::default()
+        };
+        let mut world = World {
+            rng: Rng::new(seed ^ 0x5eed),
+            now: Time::from_millis(1000),
+            queue: BTreeMap::new(),
+            sequence: 0,
+            net: options.net(sites.len()),
+            core: (0..sites.len()).collect(),
+            sites,
+            clients: Vec::new(),
+            apps: Vec::new(),
+            program: None,
+            numbers: 0,
+            links: BTreeMap::new(),
+            next_link: 1,
+            ledger,
+            trees: Vec::new(),
+            shown: Shown::new(options.ensemble.is_none()),
+            ended: BTreeSet::new(),
+            asked_while_local: BTreeSet::new(),
+            refused_unknown: BTreeSet::new(),
+            heard: BTreeMap::new(),
+            expiries: BTreeMap::new(),
+            changed_at: Time::ZERO,
+            changes_ended: 0,
+            files: options
+                .ensemble
+                .as_ref()
+                .map(|it| Files { setup: it.setup.clone(), edits: Vec::new() }),
+            led_since: Time::ZERO,
+            healed: false,
+            healed_at: Time::ZERO,
+            settle_by: Time(u64::MAX),
+            reached: Reached::default(),
+            ending: None,
+            hash: 0xcbf2_9ce4_8422_2325,
+            lines,
+            options,
+        };
+        world.run_listed_members();
+        world
+    }
+
+    pub(crate) fn schedule(&mut self, after: Duration, event: Event) {
+        self.schedule_at(self.now + after, event);
+    }
+
+    pub(crate) fn schedule_at(&mut self, at: Time, event: Event) {
+        self.sequence += 1;
+        self.queue.insert((at.max(self.now), self.sequence), event);
+    }
+
+    /// Plans work of a member. It is dropped if the member restarts before.
+    pub(crate) fn schedule_act(&mut self, after: Duration, member: usize, act: Act) {
+        let start = self.sites[member].start;
+        self.schedule(after, Event::Member { member, start, act });
+    }
+
+    /// Runs until the world ends or a rule is broken, and then judges what the clients saw.
+    pub(crate) fn run(mut self, seed: u64) -> Report {
+        let mut violation = None;
+        while self.ending.is_none()
+            && let Some(((at, _), event)) = self.queue.pop_first()
+        {
+            self.now = at;
+            self.reached.events += 1;
+            if let Err(found) = self.take(event) {
+                violation = Some(found);
+                break;
+            }
+            if self.reached.events > EVENTS_MAX {
+                violation = Some(Violation::new("liveness", "the run does not end"));
+                break;
+            }
+        }
+        let ending = self.ending.take().unwrap_or(Ending::Converged);
+        let judged = self.judge();
+        let violation = violation.or(judged.err());
+        self.reached.epochs = self.ledger.epochs() as u64;
+        self.reached.dials = self.net.dials;
+        self.reached.datagrams = self.net.datagrams;
+        Report {
+            seed,
+            options: self.options,
+            ending: violation.map_or(ending, Ending::Violated),
+            at: self.now,
+            hash: self.hash,
+            reached: Reached { simulated: self.now.since(Time::ZERO), runs: 1, ..self.reached },
+            lines: self.lines.into_kept(),
+        }
+    }
+
+    fn take(&mut self, event: Event) -> Step {
+        if let Some(member) = self.target(&event)
+            && self.now < self.sites[member].paused_until
+        {
+            let until = self.sites[member].paused_until;
+            self.schedule_at(until, event);
+            return Ok(());
+        }
+        if let Some(app) = self.target_app(&event)
+            && self.now < self.apps[app].paused_until
+        {
+            let mut until = self.apps[app].paused_until;
+            if let Event::App { .. } = event {
+                // It wakes with full sockets and timers that are due, and may take any of them
+                // first.
+                until += self.around(Duration::from_micros(100));
+            }
+            self.schedule_at(until, event);
+            return Ok(());
+        }
+        match event {
+            Event::Accept { link } => self.accept(link),
+            Event::ToServer { link } => self.at_server(link),
+            Event::ToClient { link } => self.at_client(link),
+            Event::ServerLost { link } => self.server_lost(link),
+            Event::ClientLost { link } => self.client_lost(link),
+            Event::Member { member, start, act } if start == self.sites[member].start => {
+                self.act(member, act)
+            }
+            Event::Member { .. } => Ok(()), // the process that planned it is gone
+            Event::Start { member } => self.start(member),
+            Event::Net(event) => self.net_moves(event),
+            Event::Client { client } => self.client_wakes(client),
+            Event::App { app, life, deed } if life == self.apps[app].life => {
+                self.app_acts(app, deed)
+            }
+            Event::App { .. } => Ok(()), // the process or session that planned it is gone
+            Event::Fault => self.fault(),
+            Event::Strike { index } => self.strike_planned(index),
+            Event::Mend(mend) => self.mend(mend),
+            Event::Heal => self.heal(),
+            Event::Settle => self.settle(),
+        }
+    }
+
+    fn act(&mut self, member: usize, act: Act) -> Step {
+        match act {
+            Act::Cycle if self.is_due(member) => self.cycle(member),
+            Act::Cycle => Ok(()),
+            Act::Commit => self.commit(member),
+            Act::SnapshotStep => self.snapshot_step(member),
+            Act::Sweep => self.sweep(member),
+            Act::Read => self.read_disk(member),
+            Act::Piece { link } => self.send_piece(member, link),
+        }
+    }
+
+    /// The member whose process must run for the event to have an effect, if there is one.
+    fn target(&self, event: &Event) -> Option<usize> {
+        match event {
+            Event::Accept { link } | Event::ToServer { link } | Event::ServerLost { link } => {
+                Some(self.links.get(link)?.member)
+            }
+            Event::Member { member, .. } => Some(*member),
+            Event::Net(event) => self.net.target(event),
+            Event::ToClient { .. }
+            | Event::ClientLost { .. }
+            | Event::Start { .. }
+            | Event::Client { .. }
+            | Event::App { .. }
+            | Event::Fault
+            | Event::Strike { .. }
+            | Event::Mend(_)
+            | Event::Heal
+            | Event::Settle => None,
+        }
+    }
+
+    /// The client with recipes whose process must run for the event to have an effect.
+    fn target_app(&self, event: &Event) -> Option<usize> {
+        if let Event::App { app, .. } = event {
+            return Some(*app);
+        }
+        let (Event::ToClient { link } | Event::ClientLost { link }) = event else { return None };
+        match self.links.get(link)?.owner {
+            Owner::App(app) => Some(app),
+            Owner::Client(_) => None,
+        }
+    }
+
+    /// Applies the decided entries to the model, and compares the result with what the clients saw.
+    fn judge(&mut self) -> Step {
+        if let Some(program) = &self.program {
+            // The model does not know what these clients have sent.
+            return program.judge(&self.ledger.changes_of_recipes());
+        }
+        for client in &mut self.clients {
+            client.disconnected(checker::Fate::Broken);
+        }
+        let connections = self.clients.iter_mut().flat_map(|client| client.history.drain(..));
+        let mut trees = std::mem::take(&mut self.trees);
+        trees.retain(|tree| self.ledger.is_known(tree.zxid));
+        trees.sort_by_key(|tree| tree.zxid);
+        // A read-only server shows the end of its log, which may never be decided. Such connections
+        // cannot be judged.
+        let ledger = &self.ledger;
+        let is_void = |c: &Connection| {
+            c.read_only && !c.frames.iter().all(|frame| ledger.is_known(zxid_of(frame)))
+        };
+        let connections: Vec<Connection> = connections.filter(|c| c.session != 0).collect();
+        let (void, connections): (Vec<_>, Vec<_>) = connections.into_iter().partition(is_void);
+        self.reached.void_reads += void.len() as u64;
+        let history = History {
+            connections,
+            commits: self.ledger.commits(),
+            trees,
+            configuration: self.options.configuration(),
+            edits: self.files.as_ref().map_or_else(Vec::new, |files| files.edits.clone()),
+        };
+        let local_sessions = self.options.local_sessions() != keeper::LocalSessions::Off;
+        let ttl_nodes = self.options.ttl_nodes;
+        let may_enable_ttl_nodes = self.sites[0].keeper_config.owners.extended_types;
+        let config = ModelConfig { ttl_nodes, may_enable_ttl_nodes, local_sessions };
+        self.reached.judged = checker::judge(&history, config)?;
+        Ok(())
+    }
+
+    pub(crate) fn wall(&self, member: usize) -> WallTime {
+        WallTime(self.sites[member].wall_offset + self.local(member).as_millis() as i64)
+    }
+
+    /// The time that the member's clock shows.
+    pub(crate) fn local(&self, member: usize) -> Time {
+        self.sites[member].clock.local(self.now)
+    }
+
+    /// Adds an input or an output to the hash of the run, and to the trace if there is one.
+    pub(crate) fn note(&mut self, what: &str, a: u64, b: u64, bytes: &[u8]) {
+        let words = [self.now.0, hash_bytes(what.as_bytes()), a, b, hash_bytes(bytes)];
+        self.hash = words.iter().fold(self.hash, |hash, word| mix(hash, *word));
+        let size = bytes.len();
+        self.lines.keep(self.now, || format!("{what:<16} {a:#x} {b:#x} [{size}]"));
+    }
+
+    /// Adds a line to the trace that explains what was noted, and does not count for the hash.
+    pub(crate) fn show(&mut self, line: impl FnOnce() -> String) {
+        self.lines.keep(self.now, || format!("| {}", line()));
+    }
+
+    pub(crate) fn between(&mut self, low: Duration, high: Duration) -> Duration {
+        chance::between(&mut self.rng, low, high)
+    }
+
+    /// A time near `mean`, and sometimes much shorter or longer.
+    pub(crate) fn around(&mut self, mean: Duration) -> Duration {
+        let factor = *self.rng.pick(&[1, 3, 10, 10, 20]);
+        self.between(Duration::ZERO, mean * factor / 5)
+    }
+
+    pub(crate) fn log_options(&self) -> LogOptions {
+        LogOptions {
+            preallocation: self.options.preallocation,
+            size_limit: self.options.log_size,
+            ..LogOptions::default()
+        }
+    }
+
+    pub(crate) fn compression(&self) -> Compression {
+        match self.options.compression {
+            0 => Compression::None,
+            1 => Compression::Gzip,
+            _ => Compression::Snappy,
+        }
+    }
+}
+
+/// The zxid of a frame; 0 for an event without one.
+fn zxid_of(frame: &Frame) -> i64 {
+    match frame {
+        Frame::Reply { zxid, .. } | Frame::Event { zxid, .. } => (*zxid).max(0),
+    }
+}
+
+/// A run with more events than this counts as one that does not end.
+const EVENTS_MAX: u64 = 3_000_000;

@@ -1,0 +1,99 @@
+//! `sim explore`: tries every schedule of a small ensemble, within bounds.
+
+use broadcast::EngineKind;
+use clap::Args;
+use protocol_sim::engines::{
+    Bounds, Explored, PaxosSubject, RaftSubject, Setup, Subject, ZabSubject, explore,
+};
+use std::hash::Hash;
+
+/// The bounds of an exploration. Without any of them, the explorations of the gate run.
+#[derive(Clone, Debug, Args)]
+#[command(next_help_heading = "Explorations")]
+pub(crate) struct Given {
+    /// Number of voting members
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(2..=7))]
+    voters: Option<u64>,
+    /// Number of entries that are proposed
+    #[arg(long, value_name = "N")]
+    proposals: Option<u32>,
+    /// Number of crashes, each of which may come at any step
+    #[arg(long, value_name = "N")]
+    crashes: Option<u32>,
+    /// Number of restarts that may come while other events are still pending
+    #[arg(long, value_name = "N")]
+    restarts: Option<u32>,
+    /// Number of connections that break
+    #[arg(long, value_name = "N")]
+    breaks: Option<u32>,
+    /// Number of timers that may fire while other events are still pending
+    #[arg(long, value_name = "N")]
+    timeouts: Option<u32>,
+    /// Number of timers that may fire before earlier ones, as if the other members stood still
+    #[arg(long, value_name = "N")]
+    stalls: Option<u32>,
+    /// Give up after this many states
+    #[arg(long, value_name = "N")]
+    limit: Option<u64>,
+    /// Begin with the first start of all members, not with an ensemble that serves
+    #[arg(long)]
+    cold: bool,
+}
+
+impl Given {
+    fn bounds(&self, gate: &[Bounds]) -> Vec<Bounds> {
+        let Given { voters, proposals, crashes, restarts, breaks, timeouts, stalls, limit, cold } =
+            self;
+        let numbers = [*proposals, *crashes, *restarts, *breaks, *timeouts, *stalls];
+        if !cold && voters.or(*limit).is_none() && numbers.iter().all(Option::is_none) {
+            return gate.to_vec();
+        }
+        let mut bounds = Bounds { cold: *cold, ..Bounds::default() };
+        bounds.members = voters.unwrap_or(bounds.members);
+        bounds.proposals = proposals.unwrap_or(bounds.proposals);
+        bounds.crashes = crashes.unwrap_or(bounds.crashes);
+        bounds.restarts = restarts.unwrap_or(bounds.restarts);
+        bounds.breaks = breaks.unwrap_or(bounds.breaks);
+        bounds.timeouts = timeouts.unwrap_or(bounds.timeouts);
+        bounds.stalls = stalls.unwrap_or(bounds.stalls);
+        bounds.limit = limit.unwrap_or(bounds.limit);
+        vec![bounds]
+    }
+
+    /// Explores an engine. Returns whether every schedule within the bounds was tried, and none broke
+    /// a rule.
+    pub(crate) fn of(&self, engine: EngineKind) -> bool {
+        match engine {
+            EngineKind::Zab => run(&self.bounds(&Bounds::GATE), ZabSubject::small),
+            EngineKind::Raft => run(&self.bounds(&Bounds::GATE_RAFT), RaftSubject::small),
+            EngineKind::Paxos => run(&self.bounds(&Bounds::GATE_PAXOS), PaxosSubject::small),
+            EngineKind::Totem => {
+                eprintln!("sim: a ring is explored by the tests of its crate");
+                false
+            }
+        }
+    }
+}
+
+fn run<S: Subject>(all: &[Bounds], build: fn(&Setup) -> S) -> bool
+where
+    S::Engine: Clone + Hash,
+{
+    let explore = |bounds: &Bounds| explore(bounds, build);
+    let explored: Vec<Explored> = std::thread::scope(|scope| {
+        let threads: Vec<_> =
+            all.iter().map(|bounds| scope.spawn(move || explore(bounds))).collect();
+        let ends = threads.into_iter().map(std::thread::ScopedJoinHandle::join);
+        ends.map(|explored| explored.expect("an exploration does not panic")).collect()
+    });
+    let mut is_well = true;
+    for (bounds, explored) in all.iter().zip(&explored) {
+        println!("{bounds}: {explored}");
+        is_well &= explored.finished;
+        if let Some((violation, steps)) = &explored.violation {
+            steps.iter().for_each(|step| println!("{step}"));
+            println!("VIOLATED: {violation}");
+        }
+    }
+    is_well
+}

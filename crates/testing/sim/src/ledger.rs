@@ -1,0 +1,347 @@
+//! Every entry that any member has logged, and which of them are decided.
+//!
+//! An entry is known by its key. Over ZAB that is its zxid, which belongs to one transaction with
+//! one predecessor, whichever member logs it. Over Raft that is so only within a term, so there the
+//! key also has the term, in its upper half.
+//!
+//! An entry is decided once a member that serves has applied it. All others that serve must have
+//! applied a prefix of the same order, and a leader must have all of it. Trees with the same last
+//! entry must have the same digest.
+
+use crate::observe;
+use crate::programs::Change;
+use base::Zxid;
+use checker::{Commit, Configuration, Violation, Work};
+use sim_kit::hash::hash_bytes;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// A logged transaction, the key of its predecessor, and a hash of its bytes.
+#[derive(Clone, Debug)]
+struct Entry {
+    before: i64,
+    /// An earlier entry of this history, up to [`SKIP`] back. It shortens walks through long logs.
+    skip: i64,
+    record: u64,
+    commit: Commit,
+    /// The new configuration, if the transaction changes the members.
+    configuration: Option<Configuration>,
+    /// The key of the last entry up to this one that changes the members; 0 if there is none. The world
+    /// asks for changes after each step, and must not walk through the whole history for that.
+    last_change: i64,
+    /// What it changes below the folder of recipes.
+    changes: Vec<Change>,
+}
+
+/// All logged entries, and which of them are decided.
+#[derive(Clone, Debug, Default)]
+pub struct Ledger {
+    entries: BTreeMap<i64, Entry>,
+    /// The zxids at which established leaders began, each with the last entry before. Over Raft,
+    /// the terms of leaders, each with the last entry that its leader had to have.
+    epochs: BTreeMap<i64, i64>,
+    /// The decided entries, and the last of them.
+    order: BTreeSet<i64>,
+    decided: i64,
+    /// The decided changes of the members, each by its entry.
+    changed: BTreeMap<i64, Configuration>,
+    digests: BTreeMap<i64, u64>,
+    /// The zxid at which each session was opened.
+    opened: BTreeMap<i64, i64>,
+    /// Whether keys have a term, as over Raft.
+    by_terms: bool,
+    /// Whether a session that goes on gets a transaction, as where requests are ordered.
+    renews: bool,
+    /// Over Raft, the key of each decided entry by its zxid.
+    by_zxid: BTreeMap<i64, i64>,
+    /// The last zxid that any member has logged.
+    logged: i64,
+}
+
+impl Ledger {
+    /// A ledger for an ensemble over Raft, where another entry can get the zxid of one that was not
+    /// decided.
+    pub(crate) fn by_terms() -> Ledger {
+        Ledger { by_terms: true, ..Ledger::default() }
+    }
+
+    /// A ledger for an ensemble whose engine orders requests.
+    pub(crate) fn of_requests() -> Ledger {
+        Ledger { renews: true, ..Ledger::by_terms() }
+    }
+
+    /// The key of an entry. The term counts only over Raft.
+    pub(crate) fn key(&self, term: u64, at: Zxid) -> i64 {
+        if self.by_terms { term.cast_signed() << 32 | at.0 } else { at.0 }
+    }
+
+    /// The zxid of the entry with this key.
+    fn zxid_of(&self, key: i64) -> i64 {
+        if self.by_terms { key & 0xffff_ffff } else { key }
+    }
+
+    /// The key of the last decided entry.
+    pub fn decided(&self) -> i64 {
+        self.decided
+    }
+
+    /// The last logged zxid that no other entry can get.
+    pub(crate) fn logged(&self) -> i64 {
+        // Over Raft only a decided entry keeps its zxid for ever.
+        if self.by_terms { self.zxid_of(self.decided) } else { self.logged }
+    }
+
+    /// The number of leaders that were established.
+    pub(crate) fn epochs(&self) -> usize {
+        self.epochs.len()
+    }
+
+    /// Records the entry that a member logs after `tip`, the end of its log. Returns the
+    /// transaction if no member had logged it before.
+    pub fn append(
+        &mut self,
+        tip: i64,
+        at: Zxid,
+        record: &[u8],
+    ) -> Result<Option<&Commit>, Violation> {
+        self.append_in(0, tip, at, record)
+    }
+
+    /// As [`Ledger::append`], for an entry of this term.
+    pub(crate) fn append_in(
+        &mut self,
+        term: u64,
+        tip: i64,
+        at: Zxid,
+        record: &[u8],
+    ) -> Result<Option<&Commit>, Violation> {
+        let (hash, key) = (hash_bytes(record), self.key(term, at));
+        self.logged = self.logged.max(at.0);
+        if let Some(known) = self.entries.get(&key) {
+            if (known.before, known.record) == (tip, hash) {
+                return Ok(None);
+            }
+            let what = format!(
+                "two transactions have {at}, one after {tip:#x}, one after {:#x}: {:x?}, {:x?}",
+                known.before,
+                observe::commit(at, record),
+                known.commit
+            );
+            return Err(Violation::new("order.conflict", what));
+        }
+        if key <= tip || at.0 <= self.zxid_of(tip) {
+            return Err(Violation::new("order.back", format!("{at} was logged after {tip:#x}")));
+        }
+        let mut commit = observe::commit(at, record)?;
+        if let Work::Open { timeout_ms } = commit.work {
+            if self.renews && self.opened.contains_key(&commit.session) {
+                commit.work = Work::Renew { timeout_ms };
+            } else {
+                self.opened.insert(commit.session, at.0);
+            }
+        }
+        let configuration = observe::configuration(record);
+        let changes = observe::changes_of_recipes(record);
+        let last_change = if configuration.is_some() { key } else { self.last_change(tip) };
+        let skip =
+            self.entries.get(&tip).filter(|_| at.0 % SKIP != 0).map_or(tip, |last| last.skip);
+        let entry =
+            Entry { before: tip, skip, record: hash, commit, configuration, last_change, changes };
+        Ok(Some(&self.entries.entry(key).or_insert(entry).commit))
+    }
+
+    /// The changes of the members after `key` in the history that ends with `tip`, beginning with
+    /// the last one.
+    pub(crate) fn changes(&self, key: i64, tip: i64) -> impl Iterator<Item = &Configuration> {
+        let earlier = |at: &i64| Some(self.last_change(self.entries.get(at)?.before));
+        let history = std::iter::successors(Some(self.last_change(tip)), earlier);
+        let behind = history.take_while(move |at| *at > key);
+        behind.filter_map(|at| self.entries.get(&at)?.configuration.as_ref())
+    }
+
+    fn last_change(&self, tip: i64) -> i64 {
+        self.entries.get(&tip).map_or(0, |entry| entry.last_change)
+    }
+
+    /// The last change of the members up to `key`, that entry included; `None` if there was none.
+    pub(crate) fn configuration(&self, key: i64) -> Option<&Configuration> {
+        let undecided = self.changes(self.decided, key).next();
+        undecided.or_else(|| self.changed.range(..=key).next_back().map(|(_, change)| change))
+    }
+
+    /// The zxid at which the session was opened.
+    pub(crate) fn opened(&self, session: i64) -> Option<i64> {
+        self.opened.get(&session).copied()
+    }
+
+    /// The key of the decided entry with this zxid. If a leader began at this zxid, there is no
+    /// such entry, and the last one before it counts.
+    pub(crate) fn entry_at(&self, zxid: i64) -> i64 {
+        let known = if self.by_terms { &self.by_zxid } else { &self.epochs };
+        known.get(&zxid).copied().unwrap_or(zxid)
+    }
+
+    /// The key of the entry with this zxid in the history that ends with `tip`. It may not be
+    /// decided yet.
+    pub(crate) fn entry_in(&self, zxid: i64, tip: i64) -> i64 {
+        if !self.by_terms {
+            return self.entry_at(zxid);
+        }
+        let earlier = |entry: &Entry| {
+            if self.zxid_of(entry.skip) >= zxid { entry.skip } else { entry.before }
+        };
+        let history = std::iter::successors(Some(tip), |at| self.entries.get(at).map(earlier));
+        let found = history.take_while(|at| *at > 0).find(|at| self.zxid_of(*at) <= zxid);
+        let is_it = |at: &i64| self.zxid_of(*at) == zxid;
+        found.filter(is_it).unwrap_or_else(|| self.entry_at(zxid))
+    }
+
+    /// The least zxid that later replies must have after a reply with this one.
+    pub(crate) fn shown_by(&self, zxid: i64) -> i64 {
+        if self.by_terms { zxid } else { self.entry_at(zxid) }
+    }
+
+    /// Records that a leader of this term serves, whose log ends with `tip`. The log must have
+    /// everything that earlier terms have decided.
+    pub(crate) fn leads_in(&mut self, term: i64, tip: i64) -> Result<(), Violation> {
+        let due = if self.renews {
+            // The keys of requests have no terms. A member that was slow to begin may lack what later
+            // terms have decided: it can decide nothing any more.
+            self.epochs.range(term..).map(|(_, due)| *due).min().unwrap_or(self.decided)
+        } else {
+            self.order.range(..term << 32).next_back().copied().unwrap_or(0)
+        };
+        self.epochs.insert(term, due);
+        if self.leads_to(due, tip) {
+            return Ok(());
+        }
+        let what = format!("the leader of term {term} has {tip:#x}, but lacks {due:#x}");
+        Err(Violation::new("order.lost", what))
+    }
+
+    /// Whether the entry `key` is in the history that ends with `tip`.
+    pub(crate) fn leads_to(&self, key: i64, tip: i64) -> bool {
+        self.back_to(key, tip) == key
+    }
+
+    /// The last entry up to `key` in the history that ends with `tip`.
+    pub(crate) fn back_to(&self, key: i64, tip: i64) -> i64 {
+        let mut at = tip;
+        while at > key
+            && let Some(entry) = self.entries.get(&at)
+        {
+            at = if entry.skip >= key { entry.skip } else { entry.before };
+        }
+        at
+    }
+
+    /// Records that a leader is established, which begins at `zxid` and whose log ends with `tip`.
+    /// It may lack what later leaders have decided. Then it was slow to begin, and can decide
+    /// nothing any more.
+    pub fn begin_epoch(&mut self, zxid: i64, tip: i64) -> Result<(), Violation> {
+        let (last, due) = (self.back_to(zxid, tip), self.back_to(zxid, self.decided));
+        if !self.leads_to(due, last) {
+            let what = format!("the leader from {zxid:#x} on has {last:#x}, but lacks {due:#x}");
+            return Err(Violation::new("order.lost", what));
+        }
+        self.epochs.insert(zxid, last);
+        self.decide(last)
+    }
+
+    /// The key of the entry before this one; 0 for the first one.
+    pub(crate) fn before(&self, key: i64) -> i64 {
+        self.entries.get(&key).map_or(0, |entry| entry.before)
+    }
+
+    /// Whether a leader has begun at this zxid.
+    pub(crate) fn is_begun(&self, zxid: i64) -> bool {
+        self.epochs.contains_key(&zxid)
+    }
+
+    /// Records that a serving member has applied everything up to this entry, so that it is
+    /// decided.
+    pub fn decide(&mut self, last: i64) -> Result<(), Violation> {
+        if last <= self.decided {
+            if last != 0 && !self.order.contains(&last) {
+                let what = format!("{last:#x} is applied, but others have decided otherwise");
+                return Err(Violation::new("order.agreement", what));
+            }
+            return Ok(());
+        }
+        let mut at = last;
+        let mut keys = Vec::new();
+        while at > self.decided {
+            keys.push(at);
+            let Some(entry) = self.entries.get(&at) else {
+                let what = format!("{at:#x} is applied, but no member has logged it");
+                return Err(Violation::new("order.unlogged", what));
+            };
+            at = entry.before;
+        }
+        if at != self.decided {
+            let what = format!("{last:#x} is applied without the decided {:#x}", self.decided);
+            return Err(Violation::new("order.agreement", what));
+        }
+        for key in &keys {
+            let entry = self.entries.get(key);
+            if let Some(change) = entry.and_then(|entry| entry.configuration.clone()) {
+                self.changed.insert(*key, change);
+            }
+        }
+        if self.by_terms {
+            let by_zxid: Vec<_> = keys.iter().map(|key| (self.zxid_of(*key), *key)).collect();
+            self.by_zxid.extend(by_zxid);
+        }
+        self.order.extend(keys);
+        self.decided = last;
+        Ok(())
+    }
+
+    /// Records the digest of a tree whose last entry is `key`. It must be the same on all members.
+    pub fn digest(&mut self, key: i64, digest: u64) -> Result<(), Violation> {
+        let known = *self.digests.entry(key).or_insert(digest);
+        if known == digest {
+            return Ok(());
+        }
+        let what = format!("after {key:#x} one tree has digest {digest:#x}, another {known:#x}");
+        Err(Violation::new("digest.agreement", what))
+    }
+
+    /// Forgets all entries after `last`, with which the log of a restarted server ends. A server
+    /// alone gives their zxids to other entries.
+    pub(crate) fn forget_after(&mut self, last: i64) {
+        self.entries.retain(|key, _| *key <= last);
+        self.digests.retain(|key, _| *key <= last);
+    }
+
+    /// The decided entries and the beginnings of leaders, in order, as records of `check`.
+    pub fn commits(&self) -> Vec<Commit> {
+        let began = |key: &i64| {
+            let work = Work::Lead;
+            (*key, Commit { zxid: *key, session: 0, xid: 0, time: 0, work })
+        };
+        let epochs = self.epochs.keys().filter(|_| !self.by_terms);
+        let mut all: BTreeMap<i64, Commit> = epochs.map(began).collect();
+        let decided = self
+            .order
+            .iter()
+            .filter_map(|key| self.entries.get(key).map(|entry| (*key, entry.commit.clone())));
+        all.extend(decided);
+        all.into_values().collect()
+    }
+
+    /// All decided changes below the folder of recipes, in order.
+    pub(crate) fn changes_of_recipes(&self) -> Vec<Change> {
+        let entries = self.order.iter().filter_map(|key| self.entries.get(key));
+        entries.flat_map(|entry| entry.changes.iter().cloned()).collect()
+    }
+
+    /// Whether the decided order determines what a tree with this last zxid holds.
+    pub(crate) fn is_known(&self, zxid: i64) -> bool {
+        if self.by_terms {
+            return zxid == 0 || self.by_zxid.contains_key(&zxid);
+        }
+        zxid == 0 || self.order.contains(&zxid) || self.epochs.contains_key(&zxid)
+    }
+}
+
+const SKIP: i64 = 16;

@@ -1,0 +1,166 @@
+//! Whole members in a simulated world: clocks, links, disks, faults and clients from one seed.
+//!
+//! [`run`] plays one seed of a server alone or of an ensemble. In the first phase anything may
+//! fail. Then all faults end, and every client must be served. The crate `check` judges all
+//! requests, replies, log entries and recoveries. The same seed with the same options gives the
+//! same run, byte for byte; [`Report::hash`] shows whether it did. [`Arguments`] is the command
+//! line of this crate and of `engine_sim`, which simulates bare engines in the same way.
+
+mod apps;
+mod chaos;
+mod client;
+mod codec;
+mod command;
+mod commits;
+mod connections;
+mod crowd;
+mod damage;
+mod ensemble;
+mod ensemble_faults;
+pub mod epochs;
+mod events;
+mod exploring;
+pub mod ledger;
+mod lifecycle;
+mod minimize;
+mod observe;
+mod operations;
+mod options;
+mod outages;
+mod peers;
+mod power;
+mod programs;
+mod reconfigure;
+mod report;
+mod requests;
+mod scaling;
+pub mod scenario;
+mod server;
+mod settle;
+mod shared;
+mod shown;
+mod silence;
+mod site;
+mod snapshots;
+mod votes;
+mod workload;
+
+pub use apps::{Apps, recipe_names};
+pub use command::{Arguments, What};
+pub use ensemble::{Engine, Ensemble, OtherEngine, Udp};
+pub use minimize::minimize;
+pub use options::{Fault, Options};
+pub use report::{Ending, Reached, Report};
+
+use base::{Rng, Time};
+use broadcast::EngineKind;
+use client::Client;
+use events::{Event, World};
+use keeper::LocalSessions;
+use sim_kit::Lines;
+use std::time::Duration;
+
+/// The options that a seed draws for a server alone.
+#[must_use]
+pub fn options(seed: u64) -> Options {
+    Options::draw(&mut Rng::new(seed))
+}
+
+/// The options that a seed draws for an ensemble.
+#[must_use]
+pub fn members(seed: u64) -> Options {
+    Options::draw_ensemble(&mut Rng::new(seed))
+}
+
+/// The options that a seed draws for an ensemble whose disks are lost and damaged as well.
+#[must_use]
+pub fn members_damaged(seed: u64) -> Options {
+    Options::draw_damaged(&mut Rng::new(seed))
+}
+
+/// The options that a seed draws for an ensemble over this engine.
+#[must_use]
+pub fn members_over(engine: EngineKind, seed: u64) -> Options {
+    Options::draw_over(engine, &mut Rng::new(seed))
+}
+
+/// The options that a seed draws for clients that run recipes: the named one, or any.
+#[must_use]
+pub fn recipes(seed: u64, engine: EngineKind, recipe: Option<&str>) -> Options {
+    Options::draw_recipes(&mut Rng::new(seed), engine, recipe)
+}
+
+/// Runs one seed.
+#[must_use]
+pub fn run(seed: u64, options: Options) -> Report {
+    run_showing(seed, options, Lines::Nowhere)
+}
+
+/// Runs one seed, and keeps the last `lines` lines of its trace.
+#[must_use]
+pub fn run_keeping(seed: u64, options: Options, lines: usize) -> Report {
+    run_showing(seed, options, Lines::last(lines))
+}
+
+/// Runs one seed, and writes a line for each event.
+#[must_use]
+pub fn run_tracing(seed: u64, options: Options, to: Box<dyn std::io::Write>) -> Report {
+    run_showing(seed, options, Lines::Written(to))
+}
+
+fn run_showing(seed: u64, options: Options, lines: Lines) -> Report {
+    let mut world = World::new(seed, options, lines);
+    add_clients(&mut world);
+    world.add_apps();
+    let strikes: Vec<Time> = { world.options.ensemble.iter() }
+        .flat_map(|ensemble| ensemble.strikes.iter().map(|strike| strike.at))
+        .collect();
+    if world.options.ensemble.is_none() {
+        let first = world.options.fault_every;
+        world.schedule(first, Event::Fault);
+    }
+    for (index, at) in strikes.into_iter().enumerate() {
+        world.schedule(at.since(Time::ZERO), Event::Strike { index });
+    }
+    let duration = world.options.duration;
+    world.schedule(duration, Event::Heal);
+    world.run(seed)
+}
+
+/// Adds the clients that the options ask for.
+fn add_clients(world: &mut World) {
+    for index in 0..world.options.clients {
+        let (auth, data_max) = (world.options.auth, world.options.data_max);
+        let mut rng = world.rng.fork();
+        let workload = workload::Workload::draw(&mut rng, auth, data_max);
+        let user = (auth && rng.percent(60)).then(|| {
+            let credentials = format!("user{}:secret", rng.below(2));
+            let id = auth::digest_id(auth::DigestAlg::default(), &credentials);
+            (credentials, id)
+        });
+        let tick = world.options.tick.as_millis() as u64;
+        let timeout_ms = tick * rng.between(1, 8);
+        let mut client = Client::new(timeout_ms as i32, workload, user);
+        if let Some(ensemble) = &world.options.ensemble {
+            client.linearizable = rng.percent(ensemble.linearizable);
+            client.takes_read_only = ensemble.read_only_after.is_some() && rng.percent(60);
+            client.workload.multi_ephemeral = ensemble.local_sessions != LocalSessions::Fixed;
+        }
+        if index == 0 && world.options.bulk {
+            client.script.extend((0..5).map(workload::bulk));
+        }
+        add_client(world, client);
+    }
+    if world.options.reconfig() {
+        let (timeout, data_max) = (world.options.tick * 8, world.options.data_max);
+        let operator = reconfigure::operator(timeout, data_max, &mut world.rng);
+        add_client(world, operator);
+    }
+}
+
+fn add_client(world: &mut World, client: Client) {
+    let index = world.clients.len();
+    world.clients.push(client);
+    let delay = Duration::from_millis(index as u64);
+    world.schedule(delay, Event::Client { client: index });
+}

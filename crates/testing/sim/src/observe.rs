@@ -1,0 +1,142 @@
+//! Translates what a member logs, and its tree, into records of `check`.
+
+use crate::codec::plain_stat;
+use crate::programs::{Change, Changed, ROOT};
+use base::Zxid;
+use checker::{Acl, Commit, Configuration, SeenNode, SeenTree, Violation, Work};
+use tree::{NodeIndex, Tree};
+use wire::{Txn, TxnRecord};
+
+/// Translates a logged transaction.
+pub(crate) fn commit(at: Zxid, record: &[u8]) -> Result<Commit, Violation> {
+    let Ok(record) = TxnRecord::decode(record) else {
+        return Err(Violation::new("log.malformed", format!("{at} cannot be decoded")));
+    };
+    let header = record.header;
+    if header.zxid != at.0 {
+        let what = format!("the record of {at} has zxid {:#x}", header.zxid);
+        return Err(Violation::new("log.malformed", what));
+    }
+    let own = header.cxid == 0;
+    let work = match &record.txn {
+        Txn::CreateSession { timeout_ms } => Work::Open { timeout_ms: *timeout_ms },
+        Txn::CloseSession { .. } if own => Work::Expire,
+        Txn::Delete { path, by_reaper: true } => Work::Reap { path: path.to_string() },
+        Txn::Error(err) if own => Work::ReapFailed { err: *err },
+        Txn::Error(err) => Work::Asked { err: *err },
+        Txn::Multi(multi) => {
+            let error = |txn| if let Txn::Error(err) = txn { Some(err) } else { None };
+            let errors = multi.iter().filter_map(|(_, txn)| error(txn));
+            Work::Asked { err: { errors }.find(|err| *err != 0).unwrap_or(0) }
+        }
+        Txn::Create(_)
+        | Txn::Delete { by_reaper: false, .. }
+        | Txn::SetData { .. }
+        | Txn::SetAcl { .. }
+        | Txn::Check { .. }
+        | Txn::CloseSession { .. } => Work::Asked { err: 0 },
+    };
+    let (session, xid, time) = (header.client_id, header.cxid, header.time);
+    Ok(Commit { zxid: at.0, session, xid, time, work })
+}
+
+/// What a logged transaction changes below the folder of recipes.
+pub(crate) fn changes_of_recipes(record: &[u8]) -> Vec<Change> {
+    let root = ROOT.as_bytes();
+    if !record.windows(root.len()).any(|part| part == root) {
+        return Vec::new();
+    }
+    let Ok(TxnRecord { header, txn, .. }) = TxnRecord::decode(record) else { return Vec::new() };
+    let parts: Vec<Txn<'_>> = if let Txn::Multi(multi) = txn {
+        multi.iter().map(|(_, txn)| txn).collect()
+    } else {
+        vec![txn]
+    };
+    // A multi with an error has changed nothing.
+    if parts.iter().any(|part| matches!(part, Txn::Error(_))) {
+        return Vec::new();
+    }
+    let mut changes = Vec::new();
+    for part in &parts {
+        let mut add = |path: &str, what| {
+            if path.starts_with(ROOT) {
+                changes.push(Change { zxid: header.zxid, path: path.to_owned(), what });
+            }
+        };
+        match part {
+            Txn::Create(node) => {
+                add(&node.path, Changed::Created(node.data.unwrap_or_default().to_vec()));
+            }
+            Txn::SetData { path, data, .. } => {
+                add(path, Changed::Set(data.unwrap_or_default().to_vec()));
+            }
+            Txn::Delete { path, .. } => add(path, Changed::Deleted),
+            Txn::CloseSession { paths: Some(paths) } => {
+                paths.iter().for_each(|path| add(&path, Changed::Deleted));
+            }
+            Txn::CloseSession { paths: None }
+            | Txn::SetAcl { .. }
+            | Txn::Check { .. }
+            | Txn::CreateSession { .. }
+            | Txn::Error(_)
+            | Txn::Multi(_) => {}
+        }
+    }
+    changes
+}
+
+/// The new configuration, if a logged transaction changes the members.
+pub(crate) fn configuration(record: &[u8]) -> Option<Configuration> {
+    let Txn::SetData { data, reconfig: true, .. } = TxnRecord::decode(record).ok()?.txn else {
+        return None;
+    };
+    Configuration::parse(std::str::from_utf8(data?).ok()?)
+}
+
+/// Translates the whole tree. Its digest must be the sum of its nodes' digests.
+pub(crate) fn tree(tree: &Tree) -> Result<SeenTree, Violation> {
+    let mut nodes = Vec::new();
+    let mut digest = 0_u64;
+    if let Some(root) = tree.find("/") {
+        visit(tree, root, "", &mut nodes, &mut digest);
+    }
+    nodes.sort_by(|a: &SeenNode, b: &SeenNode| a.path.cmp(&b.path));
+    if digest != tree.digest() || tree.digest_mismatches() > 0 {
+        let what = format!(
+            "at {}: digest {:#x}, nodes sum to {digest:#x}, {} mismatches",
+            tree.last_zxid(),
+            tree.digest(),
+            tree.digest_mismatches()
+        );
+        return Err(Violation::new("digest", what));
+    }
+    let sessions = tree.sessions().map(|(session, ms)| (session.0, ms)).collect();
+    Ok(SeenTree { zxid: tree.last_zxid().0, nodes, sessions })
+}
+
+fn visit(tree: &Tree, node: NodeIndex, path: &str, nodes: &mut Vec<SeenNode>, digest: &mut u64) {
+    let data = tree.data(node);
+    if !path.starts_with("/zookeeper/") {
+        let part = tree::digest_of(path, data, &tree.stat_persisted(node));
+        *digest = digest.wrapping_add(u64::from(part));
+    }
+    let acl = tree.acl(node).map_or_else(Acl::open, |list| {
+        let plain = |acl: &wire::Acl| Acl {
+            perms: acl.perms,
+            scheme: acl.id.scheme.clone(),
+            id: acl.id.id.clone(),
+        };
+        list.iter().map(plain).collect()
+    });
+    nodes.push(SeenNode {
+        path: if path.is_empty() { "/".into() } else { path.into() },
+        data: data.map(<[u8]>::to_vec),
+        stat: plain_stat(tree.stat(node)),
+        acl,
+    });
+    for name in tree.children(node) {
+        if let Some(child) = tree.child(node, name) {
+            visit(tree, child, &format!("{path}/{name}"), nodes, digest);
+        }
+    }
+}

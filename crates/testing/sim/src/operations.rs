@@ -1,0 +1,162 @@
+//! Faults that come from running an ensemble: edited settings, wrong clocks, one-way firewalls, and
+//! members that are slow for long. Also the checks that only these faults need.
+
+use crate::ensemble::Ensemble;
+use crate::ensemble_faults::Mend;
+use crate::events::{Event, Step, World};
+use crate::options::Fault;
+use crate::site::WALL_AT_START;
+use base::Time;
+use checker::Violation;
+use std::sync::Arc;
+use std::time::Duration;
+use wire::{CreateKind, Txn, TxnRecord};
+
+impl World {
+    /// Edits the files of all members, and restarts them: one by one, at once, or only some. The
+    /// others restart when the faults end.
+    pub(crate) fn change_setting(&mut self, hold: Duration) {
+        // Where a leader prepares transactions, members must not differ in how they read owners. The
+        // model follows one switch, and a quorum of other members could take that back.
+        let enables_ttls =
+            self.options.orders_requests() && !self.options.reconfig() && self.rng.one_in(2);
+        let (pause, only_some) = (hold * self.rng.below(2) as u32, self.rng.one_in(4));
+        for member in 0..self.sites.len() {
+            let config = Arc::make_mut(&mut self.sites[member].keeper_config);
+            config.enforce_quota ^= true;
+            // This changes the transactions, which the ledger compares. Recipes read the list.
+            config.close_session_txn ^= self.options.apps.is_none();
+            config.owners.extended_types |= enables_ttls;
+            if !only_some || self.rng.one_in(2) {
+                self.schedule(pause * member as u32, Event::Mend(Mend::Restart(member)));
+            }
+        }
+    }
+
+    /// Whether a running member has started before the last edit of its file.
+    pub(crate) fn has_old_settings(&self, member: usize) -> bool {
+        let site = &self.sites[member];
+        let running = site.host.as_ref().map(|host| host.member.keeper().config());
+        running.is_some_and(|running| running.rules() != site.keeper_config.rules())
+    }
+
+    /// Whether the settings and the voters of a member's file are in force.
+    pub(crate) fn follows_its_file(&self, member: usize) -> bool {
+        let host = self.sites[member].host.as_ref();
+        host.is_some_and(|host| host.member.keeper().settings_not_in_force().is_empty())
+            && self.has_listed_voters(member)
+    }
+
+    /// Sets a member's wall clock up to ten minutes early or late, for good.
+    pub(crate) fn skew_clock(&mut self, member: usize) {
+        let skew = self.rng.between(0, 1_200_000) as i64 - 600_000;
+        self.sites[member].wall_offset = WALL_AT_START + skew;
+    }
+
+    /// Restarts a member behind a firewall that lets connections in, but not out. Totem needs only
+    /// one connection between two members, so there the firewall stays after the faults have ended.
+    pub(crate) fn dial_one_way(&mut self, member: usize, hold: Duration) -> bool {
+        if self.sites.iter().any(|site| self.now < site.cannot_dial_until) {
+            return false;
+        }
+        let ends = Time::ZERO + self.options.duration;
+        let until =
+            if self.options.is_totem() { Time(u64::MAX) } else { ends.min(self.now + hold) };
+        self.sites[member].cannot_dial_until = until;
+        self.sites[member].can_dial = None;
+        self.crash(member, false);
+        true
+    }
+
+    /// Lets a preferred voter behind the firewall dial the leader that it finds, and no other member.
+    /// It then looks able to lead, and is not.
+    pub(crate) fn open_firewall_to_leader(&mut self, member: usize) {
+        let site = &self.sites[member];
+        let is_preferred = |ensemble: &Ensemble| ensemble.preferred == Some(site.node);
+        if site.can_dial.is_none() && self.options.ensemble.as_ref().is_some_and(is_preferred) {
+            let leader = self.leader().map(|leader| self.sites[leader].node.0);
+            self.sites[member].can_dial = leader.map(|id| format!("10.0.0.{id}:"));
+        }
+    }
+
+    /// Gives a member a slow disk, or pauses it for four fifths of the time, until the faults end.
+    pub(crate) fn slow_down(&mut self, member: usize) {
+        if self.rng.one_in(2) {
+            self.sites[member].slow_sync_until = Time(u64::MAX);
+        } else {
+            let pause = self.between(Duration::from_millis(200), Duration::from_secs(1));
+            self.stutter(member, pause);
+        }
+    }
+
+    pub(crate) fn stutter(&mut self, member: usize, pause: Duration) {
+        let site = &mut self.sites[member];
+        if self.now >= site.paused_until {
+            site.paused_until = self.now + pause;
+            site.stalled_at = site.paused_until;
+        }
+        self.schedule(pause + pause / 4, Event::Mend(Mend::Stutter(member, pause)));
+    }
+
+    /// Adds a member's messages for the operator to the trace.
+    pub(crate) fn take_notices(&mut self, member: usize) {
+        while let Some(host) = &mut self.sites[member].host
+            && let Some((_, text)) = host.member.take_notice()
+        {
+            self.reached.withdrawals += u64::from(text.contains("leaves the ring"));
+            self.reached.settings_changed += u64::from(text.contains("now in force"));
+            let node = self.sites[member].node.0;
+            self.show(|| format!("{node} {text}"));
+        }
+    }
+
+    /// Checks that no leader counts a follower as synced long after it was cut off. Operators go on
+    /// with a rolling restart by that number.
+    pub(crate) fn check_synced_followers(&self) -> Step {
+        if self.now.since(self.healed_at) < self.options.notices_silence_within() {
+            return Ok(());
+        }
+        let hosts = self.core.iter().filter_map(|member| self.sites[*member].host.as_ref());
+        let synced: Vec<_> =
+            hosts.flat_map(|host| host.member.status()).flat_map(|it| it.followers).collect();
+        match self.sites.iter().find(|site| site.frozen && synced.contains(&site.node)) {
+            Some(site) => Err(Violation::new(
+                "synced",
+                format!("member {} is cut off, and counts as synced", site.node.0),
+            )),
+            None => Ok(()),
+        }
+    }
+
+    /// Checks that no node expires long before its TTL has passed in the world's time. A clock may
+    /// run twice as fast as that. A deletion can be meant for an earlier node with the same path, so
+    /// the earliest expiry of a path counts.
+    pub(crate) fn check_ttls(&mut self, record: &[u8]) -> Step {
+        let Ok(TxnRecord { txn, .. }) = TxnRecord::decode(record) else { return Ok(()) };
+        if let Txn::Multi(multi) = &txn {
+            multi.iter().for_each(|(_, part)| self.note_expiry(&part));
+        }
+        self.note_expiry(&txn);
+        let Txn::Delete { path, by_reaper: true } = &txn else { return Ok(()) };
+        // Clocks that jump by hours are beyond what members can make up for.
+        let jumps = self.options.has(Fault::ClockJump) || self.options.has(Fault::TimeJump);
+        match self.expiries.get(&**path) {
+            Some(earliest) if self.now < *earliest && !jumps => {
+                let early = earliest.since(self.now);
+                Err(Violation::new("ttl.early", format!("{path} expired {early:?} too early")))
+            }
+            Some(_) | None => Ok(()),
+        }
+    }
+
+    fn note_expiry(&mut self, txn: &Txn<'_>) {
+        let Txn::Create(create) = txn else { return };
+        let earliest = match create.kind {
+            CreateKind::Ttl(ms) => self.now + Duration::from_millis(ms as u64) / 2,
+            CreateKind::Container => self.now,
+            CreateKind::Create | CreateKind::Create2 => return,
+        };
+        let known = self.expiries.entry(create.path.to_string()).or_insert(earliest);
+        *known = earliest.min(*known);
+    }
+}

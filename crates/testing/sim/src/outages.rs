@@ -1,0 +1,25 @@
+//! `sim outages`: compares the engines when members reach each other only in part.
+
+use protocol_sim::engines::{PaxosSubject, RaftSubject, Subject, ZabSubject, outage};
+use sim_kit::damage::Damage;
+use std::time::Duration;
+
+/// Prints a table: for each kind of damage and each engine the time without writes, as the
+/// median of some runs and the worst of them.
+pub(crate) fn print() {
+    println!("| damage | ZAB | Raft | Paxos |\n|---|---|---|---|");
+    for damage in Damage::ALL {
+        let cells =
+            [of::<ZabSubject>(damage), of::<RaftSubject>(damage), of::<PaxosSubject>(damage)];
+        println!("| {} | {} |", damage.name(), cells.join(" | "));
+    }
+}
+
+fn of<S: Subject>(damage: Damage) -> String {
+    let mut runs: Vec<Duration> = (0..RUNS).map(|seed| outage::<S>(seed, damage)).collect();
+    runs.sort();
+    let (median, worst) = (Damage::show(runs[runs.len() / 2]), Damage::show(runs[runs.len() - 1]));
+    if median == worst { median } else { format!("{median}, worst {worst}") }
+}
+
+const RUNS: u64 = 9;

@@ -1,0 +1,292 @@
+//! Caches: copies of a small tree that all clients change.
+//!
+//! Each client keeps a copy, of which it gets tired now and then, and writes to random nodes. When all
+//! faults have ended, it stops writing and creates a last node. A copy that has the last nodes of all
+//! clients, and says that it is current, must be the tree as it is in the end.
+//!
+//! What must hold:
+//! - No node of a copy goes back to an older state, and each change fits to the copy before it.
+//! - Changes are told in the order in which they were made. Several of one node may be told as one, at
+//!   the place of any of them.
+//! - In the end each copy equals the tree.
+
+use super::{Change, Changed, Desk, Program, ROOT, Step};
+use base::Rng;
+use bytes::Bytes;
+use checker::Violation;
+use client_core::{
+    ANY_VERSION, Cache, Depth, Error, Loss, Mode, News, Nodes, Op, RecipeId, Reply, Request,
+    Watching,
+};
+use std::collections::{BTreeMap, BTreeSet};
+use wire::Acl;
+
+/// The program of a world with so many clients.
+pub(super) fn program(rng: &mut Rng, clients: usize) -> Box<dyn Program> {
+    let watching = *rng.pick(&[Watching::Together, Watching::Together, Watching::Apart]);
+    let clients = (0..clients).map(|_| Client::default()).collect();
+    Box::new(Caches { watching, clients })
+}
+
+#[derive(Debug)]
+struct Caches {
+    watching: Watching,
+    clients: Vec<Client>,
+}
+
+#[derive(Debug, Default)]
+struct Client {
+    copy: Option<Copy>,
+    /// The writes that are not answered.
+    writes: BTreeSet<u64>,
+    /// The request that creates the last node.
+    last: Option<u64>,
+    has_last: bool,
+    /// The copy that it had in the end.
+    result: Option<Nodes>,
+}
+
+/// A cache that runs, and what it has told.
+#[derive(Debug)]
+struct Copy {
+    id: RecipeId,
+    nodes: Option<Nodes>,
+    is_current: bool,
+    /// No change that is told from now on was made before this one.
+    zxid: i64,
+}
+
+mod alarm {
+    pub(super) const OPEN: u64 = 0;
+    pub(super) const WRITE: u64 = 1;
+    pub(super) const LEAVE: u64 = 2;
+}
+
+const PATHS: [&str; 7] = ["", "/a", "/b", "/a/a", "/a/b", "/a/a/a", "/a/a/b"];
+
+fn tree() -> String {
+    format!("{ROOT}/tree")
+}
+
+fn last(at: usize) -> String {
+    format!("{}/last-{at}", tree())
+}
+
+impl Caches {
+    fn write(&mut self, at: usize, desk: &mut Desk<'_>) {
+        let client = &mut self.clients[at];
+        if desk.is_calm() {
+            // All earlier writes are done before the last one.
+            if !client.has_last && client.last.is_none() && client.writes.is_empty() {
+                // Faults may have made every earlier attempt to create the parents fail.
+                desk.ask(create(ROOT.to_owned(), ""));
+                desk.ask(create(tree(), ""));
+                client.last = Some(desk.ask(create(last(at), "")));
+            }
+        } else {
+            let path = format!("{}{}", tree(), desk.rng.pick(&PATHS));
+            let data = desk.rng.below(1000).to_string();
+            let op = match desk.rng.below(5) {
+                0 | 1 => create(path, &data),
+                2 => Request::Write(Op::Delete { path, version: ANY_VERSION }),
+                _ => {
+                    let data = Some(data.into());
+                    Request::Write(Op::SetData { path, data, version: ANY_VERSION })
+                }
+            };
+            client.writes.insert(desk.ask(op));
+        }
+        if !client.has_last {
+            desk.alarm(desk.pace / 4, alarm::WRITE);
+        }
+    }
+
+    /// Stops the cache when it has everything.
+    fn finish(&mut self, at: usize, desk: &mut Desk<'_>) {
+        let count = self.clients.len();
+        let Some(copy) = &self.clients[at].copy else { return };
+        let Some(nodes) = copy.nodes.as_ref().filter(|_| copy.is_current && desk.is_calm()) else {
+            return;
+        };
+        if (0..count).all(|at| nodes.get(&last(at)).is_some()) {
+            let (id, nodes) = (copy.id, nodes.clone());
+            self.clients[at].result = Some(nodes);
+            desk.stop(id);
+        }
+    }
+}
+
+fn create(path: String, data: &str) -> Request {
+    let data = Some(Bytes::from(data.to_owned()));
+    Request::Write(Op::Create { path, data, acl: Acl::open(), mode: Mode::Persistent })
+}
+
+impl Copy {
+    /// Compares the changes with the copy before and after them.
+    fn take(&mut self, nodes: Nodes, changes: &[client_core::Change]) -> Result<(), String> {
+        let Some(before) = self.nodes.replace(nodes.clone()) else { return Ok(()) };
+        let stats = |nodes: &Nodes| -> BTreeMap<String, i64> {
+            nodes.iter().map(|(path, node)| (path.to_owned(), node.stat.mzxid)).collect()
+        };
+        let mut known = stats(&before);
+        for change in changes {
+            let path = change.path.to_string();
+            let old = change.old.as_ref().map(|old| old.stat.mzxid);
+            let was = match &change.new {
+                Some(new) => known.insert(path, new.stat.mzxid),
+                None => known.remove(&path),
+            };
+            let Some(new) = change.new.as_ref().map(|new| new.stat) else { continue };
+            self.zxid = self.zxid.max(new.czxid).max(old.unwrap_or(0) + 1);
+            if was != old || self.zxid > new.mzxid {
+                return Err(format!("{change:?} after {:#x}", self.zxid));
+            }
+        }
+        if known == stats(&nodes) { Ok(()) } else { Err(format!("{changes:?} do not lead there")) }
+    }
+}
+
+impl Program for Caches {
+    fn begin(&mut self, at: usize, desk: &mut Desk<'_>) -> Step {
+        let client = &mut self.clients[at];
+        (client.copy, client.last) = (None, None);
+        client.writes.clear();
+        client.writes.insert(desk.ask(create(ROOT.to_owned(), "")));
+        desk.alarm(desk.pace / 4, alarm::OPEN);
+        desk.alarm(desk.pace / 4, alarm::WRITE);
+        Ok(())
+    }
+
+    #[allow(clippy::wildcard_enum_match_arm)] // other recipes have other news
+    fn news(&mut self, at: usize, id: RecipeId, news: News, desk: &mut Desk<'_>) -> Step {
+        let Some(copy) = self.clients[at].copy.as_mut().filter(|copy| copy.id == id) else {
+            return Err(Violation::new("cache.news", format!("client {at} hears {news:?}")));
+        };
+        match news {
+            News::Copied { nodes, changes, is_current } => {
+                desk.mark(if copy.nodes.is_none() { "copied" } else { "followed" });
+                if is_current && !copy.is_current && copy.nodes.is_some() {
+                    desk.mark("caught up");
+                }
+                copy.is_current = is_current;
+                let taken = copy.take(nodes, &changes);
+                taken.map_err(|what| {
+                    Violation::new("cache.order", format!("client {at}: {what}"))
+                })?;
+                self.finish(at, desk);
+            }
+            News::Left | News::Failed(Loss::Error(Error::SessionExpired)) => {}
+            other => {
+                return Err(Violation::new("cache.failed", format!("client {at}: {other:?}")));
+            }
+        }
+        Ok(())
+    }
+
+    fn over(&mut self, at: usize, _id: RecipeId, desk: &mut Desk<'_>) -> Step {
+        self.clients[at].copy = None;
+        desk.alarm(desk.pace / 4, alarm::OPEN);
+        Ok(())
+    }
+
+    fn answer(
+        &mut self,
+        at: usize,
+        ask: u64,
+        outcome: Result<Reply, Error>,
+        desk: &mut Desk<'_>,
+    ) -> Step {
+        let client = &mut self.clients[at];
+        client.writes.remove(&ask);
+        if client.last == Some(ask) {
+            client.last = None;
+            let exists = Err(Error::Refused(wire::ErrorCode::NodeExists));
+            client.has_last = outcome.is_ok() || outcome == exists;
+            if !client.has_last {
+                desk.mark("last node again");
+            }
+        }
+        Ok(())
+    }
+
+    fn alarm(&mut self, at: usize, name: u64, desk: &mut Desk<'_>) -> Step {
+        let client = &mut self.clients[at];
+        match (name, &client.copy) {
+            (alarm::OPEN, None) if client.result.is_none() => {
+                let id = desk.begin(Cache::new(&tree(), Depth::Subtree, self.watching));
+                client.copy = Some(Copy { id, nodes: None, is_current: false, zxid: 0 });
+                desk.alarm(desk.pace * 20, alarm::LEAVE);
+            }
+            (alarm::LEAVE, Some(copy)) if !desk.is_calm() && desk.rng.one_in(2) => {
+                desk.stop(copy.id);
+            }
+            (alarm::WRITE, _) => self.write(at, desk),
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn is_done(&self, at: usize) -> bool {
+        self.clients[at].result.is_some() && self.clients[at].copy.is_none()
+    }
+
+    fn judge(&self, changes: &[Change]) -> Step {
+        type Tree<'t> = BTreeMap<&'t str, (i64, &'t [u8])>;
+        let mut copies: Vec<(usize, i64, Tree<'_>)> = Vec::new();
+        for (at, client) in self.clients.iter().enumerate() {
+            let Some(copy) = &client.result else { continue };
+            let copy = copy.iter().map(|(path, node)| (path, (node.stat.mzxid, &*node.data)));
+            let copy: Tree<'_> = copy.collect();
+            copies.push((at, copy.values().map(|(zxid, _)| *zxid).max().unwrap_or(0), copy));
+        }
+        let mut nodes = Tree::new();
+        for change in changes.iter().filter(|change| change.path.starts_with(&tree())) {
+            match &change.what {
+                Changed::Created(data) | Changed::Set(data) => {
+                    nodes.insert(&change.path, (change.zxid, data));
+                }
+                Changed::Deleted => _ = nodes.remove(change.path.as_str()),
+            }
+            // A client that has begun anew may have an older session, whose last writes come later
+            // than all last nodes. So a copy is the tree of a moment behind these.
+            copies.retain(|(_, last, copy)| change.zxid < *last || *copy != nodes);
+        }
+        let Some((at, _, copy)) = copies.first() else { return Ok(()) };
+        let what = format!("client {at} has {copy:?}, and the tree is {nodes:?}");
+        Err(Violation::new("cache.end", what))
+    }
+
+    fn describe(&self, at: usize) -> String {
+        format!("{:?}", self.clients[at])
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::{Desk, Order, ROOT};
+    use super::{alarm, last, program, tree};
+    use base::Rng;
+    use client_core::{Op, Request};
+    use std::time::Duration;
+
+    #[test]
+    fn the_last_node_does_not_depend_on_writes_made_during_faults() {
+        let mut program = program(&mut Rng::new(0), 1);
+        let mut desk = Desk {
+            rng: &mut Rng::new(0),
+            pace: Duration::from_secs(1),
+            is_calm: true,
+            has_even_clocks: true,
+            certain: vec![true],
+            numbers: &mut 0,
+            orders: Vec::new(),
+            marks: Vec::new(),
+        };
+        program.alarm(0, alarm::WRITE, &mut desk).unwrap();
+        let created = desk.orders.into_iter().filter_map(|order| {
+            let Order::Ask(_, Request::Write(Op::Create { path, .. })) = order else { return None };
+            Some(path)
+        });
+        assert_eq!(created.collect::<Vec<_>>(), [ROOT.to_owned(), tree(), last(0)]);
+    }
+}

@@ -1,0 +1,70 @@
+//! Decisions: all that ask for the value of one path get the same, and somebody has proposed it.
+
+use super::rounds::{Kind, Rounds, random};
+use super::{Change, Changed, Desk, Program, ROOT, Step};
+use base::Rng;
+use bytes::Bytes;
+use checker::Violation;
+use client_core::{Decision, News, RecipeId};
+use std::collections::BTreeMap;
+
+pub(super) fn program(_rng: &mut Rng, clients: usize) -> Box<dyn Program> {
+    let begun = vec![None; clients];
+    Box::new(Rounds::new(Decisions { last: 0, begun, proposed: vec![], told: vec![] }, clients))
+}
+
+#[derive(Debug)]
+struct Decisions {
+    /// The number of the last path. A few clients meet at each.
+    last: u32,
+    /// The proposal that each client has begun last.
+    begun: Vec<Option<Decision>>,
+    proposed: Vec<(String, Bytes)>,
+    /// The values that clients were told, with their paths.
+    told: Vec<(String, Bytes)>,
+}
+
+impl Kind for Decisions {
+    fn start(&mut self, at: usize, desk: &mut Desk<'_>) -> RecipeId {
+        self.last += u32::from(desk.rng.one_in(4));
+        let path = format!("{ROOT}/decided-{}", self.last);
+        let value = Bytes::from(random(desk.rng).to_string());
+        self.proposed.push((path.clone(), value.clone()));
+        let decision = Decision { path, value };
+        self.begun[at] = Some(decision.clone());
+        desk.begin(decision.recipe())
+    }
+
+    fn got(&mut self, at: usize, news: &News, desk: &mut Desk<'_>) -> Step {
+        let (News::Decided(value), Some(own)) = (news, &self.begun[at]) else {
+            return Err(Violation::new("decision.news", format!("client {at}: {news:?}")));
+        };
+        desk.mark(if *value == own.value { "first" } else { "second" });
+        self.told.push((own.path.clone(), value.clone()));
+        Ok(())
+    }
+
+    fn judge(&self, changes: &[Change]) -> Step {
+        let mut decided = BTreeMap::new();
+        for Change { zxid, path, what } in changes.iter().filter(|c| c.path.contains("/decided-")) {
+            let Changed::Created(data) = what else {
+                return Err(Violation::new(
+                    "decision.change",
+                    format!("{zxid:#x}: {path} {what:?}"),
+                ));
+            };
+            decided.insert(path, &data[..]);
+        }
+        let is_wrong = |(path, value): &&(String, Bytes)| decided.get(path) != Some(&&value[..]);
+        if let Some(told) = self.told.iter().find(is_wrong) {
+            return Err(Violation::new("decision.told", format!("{told:?}")));
+        }
+        let is_proposed = |(path, value): &(&String, &[u8])| {
+            self.proposed.iter().any(|(known, own)| known == *path && own == value)
+        };
+        match decided.into_iter().find(|decided| !is_proposed(decided)) {
+            Some(decided) => Err(Violation::new("decision.proposed", format!("{decided:?}"))),
+            None => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,271 @@
+//! Locks, read-write locks and leadership.
+//!
+//! Each client stands in line again and again, at one of two locks. Some give up at any moment. Who
+//! holds the lock makes guarded writes, which check the node of the lock in the same transaction,
+//! and writes to a store that knows nothing but the fencing token. After the lock is lost a client
+//! goes on for a while, as programs do.
+//!
+//! What must hold:
+//! - Two clients that may not hold a lock together never both count as its holders, each by its own
+//!   clock.
+//! - The store is never offered a smaller token than it has seen by a client that counts as holder.
+//! - Guarded writes of different holders never interleave, whatever clocks do and people delete.
+
+use super::turns::{Due, Turn, Turns};
+use super::{Change, Changed, Desk, Program, ROOT, Step};
+use base::Rng;
+use bytes::Bytes;
+use checker::Violation;
+use client_core::{
+    ANY_VERSION, Error, Layout, Line, Loss, Mode, News, Op, Place, RecipeId, Reply, Request, Role,
+};
+use std::collections::{BTreeMap, BTreeSet};
+use wire::Acl;
+
+/// The program of a world with so many clients.
+pub(super) fn program(rng: &mut Rng, clients: usize) -> Box<dyn Program> {
+    let roles = *rng.pick(ROLES);
+    // Leaders of the two layouts are no rivals.
+    let layouts = if roles == [Role::Lead] { LAYOUTS[0] } else { *rng.pick(LAYOUTS) };
+    Box::new(Locks {
+        roles,
+        layouts,
+        locks: rng.between(1, 2),
+        turns: Turns::new(clients),
+        looks: BTreeMap::new(),
+        store: BTreeMap::new(),
+        deleted: BTreeSet::new(),
+    })
+}
+
+/// What the clients of a world want from a lock.
+const ROLES: &[&[Role]] = &[
+    &[Role::Lock],
+    &[Role::Lock],
+    &[Role::Read, Role::Write],
+    &[Role::Read, Role::Read, Role::Lock],
+    &[Role::Lead],
+];
+const LAYOUTS: &[&[Layout]] =
+    &[&[Layout::Curator], &[Layout::Kazoo], &[Layout::Curator, Layout::Kazoo]];
+
+#[derive(Debug)]
+struct Locks {
+    roles: &'static [Role],
+    layouts: &'static [Layout],
+    /// How many locks there are.
+    locks: u64,
+    turns: Turns<Wish>,
+    /// The lists that were asked for to find something to delete, each with its folder.
+    looks: BTreeMap<u64, String>,
+    /// For each lock the greatest token that the store has seen of somebody who was alone with it.
+    store: BTreeMap<u64, i64>,
+    /// The nodes that people have deleted, or are about to.
+    deleted: BTreeSet<String>,
+}
+
+/// Which lock a client wants, and how.
+#[derive(Clone, Debug)]
+struct Wish {
+    lock: u64,
+    role: Role,
+    /// Whether the holder makes guarded writes. One that does not may hear less of the ensemble: a
+    /// write without an answer holds up all answers behind it.
+    is_guarded: bool,
+    /// The path and the token, once it is held. They stay when it is lost: the caller goes on.
+    held: Option<(String, i64)>,
+}
+
+impl Wish {
+    fn is_shared(&self) -> bool {
+        self.role == Role::Read
+    }
+
+    fn is_rival(&self, other: &Wish) -> bool {
+        self.lock == other.lock && !(self.is_shared() && other.is_shared())
+    }
+}
+
+impl Locks {
+    fn stand_in_line(&mut self, at: usize, desk: &mut Desk<'_>) {
+        let (role, layout) = (*desk.rng.pick(self.roles), *desk.rng.pick(self.layouts));
+        let lock = desk.rng.below(self.locks);
+        let random = u128::from(desk.rng.next_u64()) << 64 | u128::from(desk.rng.next_u64());
+        let line = Line::new(&folder(lock), layout, role, random);
+        let place = Place::new(line, Bytes::from(format!("client {at}")), Acl::open());
+        let is_guarded = desk.rng.one_in(2);
+        self.turns.take(at, place, Wish { lock, role, is_guarded, held: None }, desk);
+    }
+
+    /// Writes through the guard, which may be lost by now, and to the store.
+    fn write(&mut self, at: usize, desk: &mut Desk<'_>) -> Step {
+        let Some(Turn { what: wish, .. }) = self.turns.turn(at).cloned() else { return Ok(()) };
+        let Some((path, token)) = &wish.held else { return Ok(()) };
+        if wish.is_guarded {
+            let kind = if wish.is_shared() { READS } else { WRITES };
+            let data = Some(Bytes::from(format!("{kind} {token}")));
+            desk.ask(Request::Multi(vec![
+                Op::Check { path: path.clone(), version: ANY_VERSION },
+                Op::SetData { path: notes(wish.lock), data, version: ANY_VERSION },
+            ]));
+        }
+        self.turns.work_on(at, desk);
+        if wish.is_shared() {
+            return Ok(());
+        }
+        let counts = self.holders(desk).iter().any(|(holder, _)| *holder == at);
+        let greatest = self.store.entry(wish.lock).or_default();
+        if counts && *token < *greatest {
+            let what = format!("client {at} holds {path} with {token:#x} after {greatest:#x}");
+            return Err(Violation::new("lock.token", what));
+        }
+        desk.mark(if *token < *greatest { "refused by the store" } else { "stored" });
+        *greatest = (*greatest).max(*token);
+        Ok(())
+    }
+
+    /// Those who may rely on a lock, unless people have deleted its node.
+    fn holders(&self, desk: &Desk<'_>) -> Vec<(usize, &Wish)> {
+        let is_there = |(path, _): &(String, i64)| !self.deleted.contains(path);
+        let holders = self.turns.holders(desk);
+        holders.filter(|(_, wish)| wish.held.as_ref().is_some_and(is_there)).collect()
+    }
+}
+
+impl Program for Locks {
+    fn begin(&mut self, at: usize, desk: &mut Desk<'_>) -> Step {
+        for path in [ROOT.to_owned(), notes(0), notes(1)] {
+            let (data, acl, mode) = (Some(Bytes::new()), Acl::open(), Mode::Persistent);
+            desk.ask(Request::Write(Op::Create { path, data, acl, mode }));
+        }
+        self.turns.begin(at, desk);
+        Ok(())
+    }
+
+    #[allow(clippy::wildcard_enum_match_arm)] // other recipes have other news
+    fn news(&mut self, at: usize, _: RecipeId, news: News, desk: &mut Desk<'_>) -> Step {
+        match news {
+            News::Held { path, token } => {
+                if let Some(wish) = self.turns.held(at, desk)? {
+                    wish.held = Some((path, token));
+                }
+            }
+            News::Waiting { .. } => desk.mark("waiting"),
+            News::Left => {}
+            News::Lost(loss) => {
+                desk.mark(if loss == Loss::Doubtful {
+                    "lost in doubt"
+                } else {
+                    "lost for certain"
+                });
+                self.turns.lost(at, desk);
+            }
+            News::Failed(loss) if super::may_fail(&loss) => desk.mark("failed"),
+            other => {
+                return Err(Violation::new("lock.failed", format!("client {at}: {other:?}")));
+            }
+        }
+        Ok(())
+    }
+
+    fn over(&mut self, at: usize, _: RecipeId, desk: &mut Desk<'_>) -> Step {
+        self.turns.over(at, desk);
+        Ok(())
+    }
+
+    fn answer(
+        &mut self,
+        _: usize,
+        ask: u64,
+        outcome: Result<Reply, Error>,
+        desk: &mut Desk<'_>,
+    ) -> Step {
+        match (self.looks.remove(&ask), outcome) {
+            (Some(folder), Ok(Reply::Children(names))) if !desk.is_calm() => {
+                let mut names: Vec<String> = names.iter().map(|name| name.to_string()).collect();
+                names.sort_unstable();
+                let one = (!names.is_empty()).then(|| desk.rng.pick(&names));
+                let path = one.map_or(folder.clone(), |name| format!("{folder}/{name}"));
+                self.deleted.insert(path.clone());
+                desk.ask(Request::Write(Op::Delete { path, version: ANY_VERSION }));
+                desk.mark("deleted by people");
+            }
+            (None, Ok(Reply::Multi(_))) => desk.mark("guarded writes"),
+            (None, Err(Error::MultiRefused { .. })) => desk.mark("guarded writes refused"),
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn alarm(&mut self, at: usize, name: u64, desk: &mut Desk<'_>) -> Step {
+        match self.turns.alarm(at, name, desk) {
+            Due::Next => self.stand_in_line(at, desk),
+            Due::Work => return self.write(at, desk),
+            Due::Nothing => {}
+        }
+        Ok(())
+    }
+
+    fn meddle(&mut self, _: usize, desk: &mut Desk<'_>) {
+        let path = folder(desk.rng.below(self.locks));
+        let ask = desk.ask(Request::Children { path: path.clone(), watch: None });
+        self.looks.insert(ask, path);
+    }
+
+    fn holds(&self, at: usize) -> bool {
+        self.turns.turn(at).is_some_and(|turn| turn.is_held && !turn.is_stopped)
+    }
+
+    fn check(&self, desk: &Desk<'_>) -> Step {
+        let holders = self.holders(desk);
+        for (index, (one, wish)) in holders.iter().enumerate() {
+            let rival = holders[..index].iter().find(|(_, other)| wish.is_rival(other));
+            if let Some((two, other)) = rival {
+                let what = format!("clients {two} and {one} hold it: {other:?}, {wish:?}");
+                return Err(Violation::new("lock.exclusion", what));
+            }
+        }
+        Ok(())
+    }
+
+    fn is_done(&self, at: usize) -> bool {
+        self.turns.is_done(at)
+    }
+
+    /// Tokens never go back along guarded writes, except among those who hold the lock together.
+    fn judge(&self, changes: &[Change]) -> Step {
+        let mut greatest: BTreeMap<&str, [i64; 2]> = BTreeMap::new();
+        for Change { zxid, path, what } in changes {
+            let Changed::Set(data) = what else { continue };
+            let text = String::from_utf8_lossy(data);
+            let Some((kind, token)) = text.split_once(' ') else { continue };
+            let Ok(token) = token.parse::<i64>() else { continue };
+            let [read, written] = greatest.entry(path).or_default();
+            let before = if kind == READS { *written } else { (*read).max(*written) };
+            if token < before {
+                let what = format!("{zxid:#x} writes {path} with {token:#x} after {before:#x}");
+                return Err(Violation::new("lock.guard", what));
+            }
+            let own = if kind == READS { read } else { written };
+            *own = (*own).max(token);
+        }
+        Ok(())
+    }
+
+    fn describe(&self, at: usize) -> String {
+        format!("{:?}", self.turns.turn(at))
+    }
+}
+
+/// What guarded writes begin with: those of readers, and those of clients that are alone.
+const READS: &str = "r";
+const WRITES: &str = "w";
+
+fn folder(lock: u64) -> String {
+    format!("{ROOT}/lock{lock}")
+}
+
+/// The node that guarded writes change.
+fn notes(lock: u64) -> String {
+    format!("{ROOT}/notes{lock}")
+}

@@ -1,0 +1,281 @@
+//! Tasks that the members of a group share, as `quorate-client` does it: a member, a copy of the group,
+//! and the node of each task that the member should have.
+//!
+//! What must hold:
+//! - No task has two owners that both count as such, each by its own clock.
+//! - A store that knows only the tokens of a task is never offered a smaller one by an owner that counts.
+//! - When all faults have ended, everybody sees the same group, and has all the tasks that it should have.
+
+use super::{Desk, Program, ROOT, Step};
+use base::Rng;
+use bytes::Bytes;
+use checker::Violation;
+use client_core::{
+    ANY_VERSION, Cache, Depth, Error, Loss, Mode, News, Nodes, Op, Presence, RecipeId, Reply,
+    Request, Watching, share,
+};
+use std::collections::BTreeMap;
+use wire::Acl;
+
+/// The program of a world with so many clients.
+pub(super) fn program(_: &mut Rng, clients: usize) -> Box<dyn Program> {
+    let clients = (0..clients).map(|_| Client::default()).collect();
+    Box::new(Tasks { clients, store: [0; TASKS.len()], deletions: BTreeMap::new() })
+}
+
+const TASKS: [&str; 5] = ["a", "b", "c", "d", "e"];
+
+#[derive(Debug)]
+struct Tasks {
+    clients: Vec<Client>,
+    /// The greatest token that the store has seen for each task.
+    store: [i64; TASKS.len()],
+    /// The nodes that people are deleting, by the client and the request.
+    deletions: BTreeMap<(usize, u64), String>,
+}
+
+#[derive(Debug, Default)]
+struct Client {
+    member: Option<Turn>,
+    cache: Option<RecipeId>,
+    /// The group and its tasks, when the copy is current.
+    nodes: Option<Nodes>,
+    tasks: BTreeMap<usize, Turn>,
+    /// The node that says that this client has seen everybody, and has all it should have.
+    mark: Option<u64>,
+    is_done: bool,
+}
+
+#[derive(Debug)]
+struct Turn {
+    id: RecipeId,
+    path: String,
+    is_held: bool,
+    is_stopped: bool,
+    /// Whether people may have deleted its node.
+    is_meddled: bool,
+}
+
+mod alarm {
+    pub(super) const GO_ON: u64 = 0;
+    /// Comes again and again: when the faults end, there may be no news.
+    pub(super) const LOOK: u64 = 1;
+}
+
+fn member(at: usize) -> String {
+    format!("member-{at}")
+}
+
+fn mark(at: usize) -> String {
+    format!("{ROOT}/group/seen-{at}")
+}
+
+impl Tasks {
+    fn enter(&self, path: String, desk: &mut Desk<'_>) -> Turn {
+        let presence = Presence { path: path.clone(), data: Bytes::new(), acl: Acl::open() };
+        let id = desk.begin(presence.recipe());
+        Turn { id, path, is_held: false, is_stopped: false, is_meddled: false }
+    }
+
+    /// Begins and stops what the present view of the group asks for.
+    fn go_on(&mut self, at: usize, desk: &mut Desk<'_>) {
+        let count = self.clients.len();
+        if self.clients[at].is_done {
+            return;
+        }
+        if self.clients[at].member.is_none() {
+            let path = format!("{ROOT}/group/members/{}", member(at));
+            self.clients[at].member = Some(self.enter(path, desk));
+        }
+        if self.clients[at].cache.is_none() {
+            let cache = Cache::new(&format!("{ROOT}/group"), Depth::Subtree, Watching::Together);
+            self.clients[at].cache = Some(desk.begin(cache));
+        }
+        let is_member = self.clients[at].member.as_ref().is_some_and(|member| member.is_held);
+        let Some(nodes) = self.clients[at].nodes.clone() else { return };
+        let folder = format!("{ROOT}/group/members");
+        let members: Vec<&str> = nodes.children(&folder).map(|(name, _)| name).collect();
+        let own = share(&members, &TASKS).remove(member(at).as_str()).unwrap_or_default();
+        for (task, name) in TASKS.iter().enumerate() {
+            let is_wanted = is_member && own.contains(name);
+            match self.clients[at].tasks.get_mut(&task) {
+                None if is_wanted => {
+                    let turn = self.enter(format!("{ROOT}/group/tasks/{name}"), desk);
+                    self.clients[at].tasks.insert(task, turn);
+                }
+                Some(turn) if !is_wanted && !turn.is_stopped => {
+                    turn.is_stopped = true;
+                    desk.stop(turn.id);
+                }
+                _ => {}
+            }
+        }
+        let client = &mut self.clients[at];
+        let held = client.tasks.values().filter(|turn| turn.is_held && !turn.is_stopped).count();
+        let has_all = is_member && members.len() == count && held == own.len();
+        if desk.is_calm() && has_all && client.mark.is_none() {
+            let (data, acl, mode) = (Some(Bytes::new()), Acl::open(), Mode::Persistent);
+            let op = Op::Create { path: mark(at), data, acl, mode };
+            client.mark = Some(desk.ask(Request::Write(op)));
+        }
+        if desk.is_calm() && (0..count).all(|at| nodes.get(&mark(at)).is_some()) {
+            client.is_done = true;
+            desk.mark("seen by all");
+            let turns = client.tasks.values_mut().chain(&mut client.member);
+            for turn in turns.filter(|turn| !turn.is_stopped) {
+                turn.is_stopped = true;
+                desk.stop(turn.id);
+            }
+            client.cache.iter().for_each(|id| desk.stop(*id));
+        }
+    }
+
+    /// People may have deleted this node, whoever has it now.
+    fn meddled(&mut self, path: &str) {
+        let clients = self.clients.iter_mut();
+        let turns = clients.flat_map(|client| client.tasks.values_mut().chain(&mut client.member));
+        turns.filter(|turn| turn.path == path).for_each(|turn| turn.is_meddled = true);
+    }
+
+    fn turn(&mut self, at: usize, id: RecipeId) -> Option<(Option<usize>, &mut Turn)> {
+        let client = &mut self.clients[at];
+        let tasks = client.tasks.iter_mut().map(|(task, turn)| (Some(*task), turn));
+        let mut turns = tasks.chain(client.member.iter_mut().map(|turn| (None, turn)));
+        turns.find(|(_, turn)| turn.id == id)
+    }
+}
+
+impl Turn {
+    fn counts(&self, at: usize, desk: &Desk<'_>) -> bool {
+        self.is_held
+            && !self.is_stopped
+            && !self.is_meddled
+            && desk.is_certain(at)
+            && desk.has_even_clocks()
+    }
+}
+
+impl Program for Tasks {
+    fn begin(&mut self, at: usize, desk: &mut Desk<'_>) -> Step {
+        let ended = self.deletions.extract_if(.., |(client, _), _| *client == at);
+        let ended: Vec<String> = ended.map(|(_, path)| path).collect();
+        ended.iter().for_each(|path| self.meddled(path));
+        let is_done = self.clients[at].is_done;
+        self.clients[at] = Client { is_done, ..Client::default() };
+        let (data, acl, mode) = (Some(Bytes::new()), Acl::open(), Mode::Persistent);
+        desk.ask(Request::Write(Op::Create { path: ROOT.to_owned(), data, acl, mode }));
+        desk.alarm(desk.pace, alarm::LOOK);
+        Ok(())
+    }
+
+    #[allow(clippy::wildcard_enum_match_arm)] // other recipes have other news
+    fn news(&mut self, at: usize, id: RecipeId, news: News, desk: &mut Desk<'_>) -> Step {
+        if let News::Copied { nodes, is_current, .. } = news {
+            self.clients[at].nodes = Some(nodes).filter(|_| is_current);
+            self.go_on(at, desk);
+            return Ok(());
+        }
+        let deletions: Vec<String> = self.deletions.values().cloned().collect();
+        let Some((task, turn)) = self.turn(at, id) else { return Ok(()) };
+        match news {
+            News::HeldAll { token, .. } => {
+                turn.is_held = true;
+                turn.is_meddled = deletions.contains(&turn.path);
+                let counts = turn.counts(at, desk);
+                if let Some(task) = task {
+                    desk.mark("task begun");
+                    let greatest = &mut self.store[task];
+                    if counts && token < *greatest {
+                        let what = format!("client {at} has {token:#x} after {greatest:#x}");
+                        return Err(Violation::new("task.token", what));
+                    }
+                    *greatest = token.max(*greatest);
+                }
+                self.go_on(at, desk);
+            }
+            News::Lost(_) => {
+                desk.mark("lost");
+                (turn.is_held, turn.is_stopped) = (false, true);
+                desk.stop(turn.id);
+                self.go_on(at, desk);
+            }
+            News::Waiting { .. } => desk.mark("waiting"),
+            News::Left | News::Failed(Loss::Deleted | Loss::Doubtful) => {}
+            News::Failed(Loss::Error(Error::SessionExpired)) => {}
+            other => return Err(Violation::new("task.failed", format!("client {at}: {other:?}"))),
+        }
+        Ok(())
+    }
+
+    fn over(&mut self, at: usize, id: RecipeId, desk: &mut Desk<'_>) -> Step {
+        let client = &mut self.clients[at];
+        client.tasks.retain(|_, turn| turn.id != id);
+        client.member.take_if(|member| member.id == id);
+        if client.cache.take_if(|cache| *cache == id).is_some() {
+            client.nodes = None;
+        }
+        desk.alarm(desk.pace / 4, alarm::GO_ON);
+        Ok(())
+    }
+
+    fn answer(
+        &mut self,
+        at: usize,
+        ask: u64,
+        outcome: Result<Reply, Error>,
+        desk: &mut Desk<'_>,
+    ) -> Step {
+        // A deletion whose answer was lost can still come, as long as its session lives.
+        if outcome != Err(Error::Unknown)
+            && let Some(path) = self.deletions.remove(&(at, ask))
+        {
+            self.meddled(&path);
+        }
+        let exists = Err(Error::Refused(wire::ErrorCode::NodeExists));
+        let client = &mut self.clients[at];
+        if client.mark == Some(ask) && outcome.is_err() && outcome != exists {
+            client.mark = None;
+            desk.alarm(desk.pace / 4, alarm::GO_ON);
+        }
+        Ok(())
+    }
+
+    fn alarm(&mut self, at: usize, name: u64, desk: &mut Desk<'_>) -> Step {
+        if name == alarm::LOOK && !self.clients[at].is_done {
+            desk.alarm(desk.pace, alarm::LOOK);
+        }
+        self.go_on(at, desk);
+        Ok(())
+    }
+
+    fn meddle(&mut self, at: usize, desk: &mut Desk<'_>) {
+        let path = match desk.rng.one_in(2) {
+            true => format!("{ROOT}/group/tasks/{}", desk.rng.pick(&TASKS)),
+            false => format!("{ROOT}/group/members/{}", member(at)),
+        };
+        self.meddled(&path);
+        let delete = Op::Delete { path: path.clone(), version: ANY_VERSION };
+        self.deletions.insert((at, desk.ask(Request::Write(delete))), path);
+    }
+
+    fn check(&self, desk: &Desk<'_>) -> Step {
+        for task in 0..TASKS.len() {
+            let turns = self.clients.iter().enumerate();
+            let turns = turns.filter_map(|(at, client)| Some((at, client.tasks.get(&task)?)));
+            let owners: Vec<_> = turns.filter(|(at, turn)| turn.counts(*at, desk)).collect();
+            if owners.len() > 1 {
+                return Err(Violation::new("task.owners", format!("{owners:?}")));
+            }
+        }
+        Ok(())
+    }
+
+    fn is_done(&self, at: usize) -> bool {
+        let Client { member, cache, tasks, is_done, .. } = &self.clients[at];
+        *is_done && member.is_none() && cache.is_none() && tasks.is_empty()
+    }
+
+    fn describe(&self, at: usize) -> String {
+        format!("{:?}", self.clients[at])
+    }
+}

@@ -1,0 +1,217 @@
+//! Changes of the members: what the operator asks for, and which quorums each entry needs.
+//!
+//! An entry needs a quorum of the configuration before it. A change of the members also needs one
+//! of the new configuration, so that the quorums of both overlap. A configuration may take effect
+//! at a member only when it is decided.
+
+use crate::client::Client;
+use crate::events::{Step, World};
+use crate::site::Site;
+use crate::workload::Workload;
+use base::{Rng, Time};
+use checker::{Configuration, Op, Reconfiguration, Violation};
+use std::time::Duration;
+
+/// The operator: a client with the rights to change the members.
+pub(crate) fn operator(timeout: Duration, data_max: u64, rng: &mut Rng) -> Client {
+    let workload = Workload { watches: false, ..Workload::draw(rng, false, data_max) };
+    let user = Some((OPERATOR.to_owned(), operator_id()));
+    let mut client = Client::new(timeout.as_millis() as i32, workload, user);
+    client.operates = true;
+    client
+}
+
+/// The identity that access lists have for the operator.
+pub(crate) fn operator_id() -> String {
+    auth::digest_id(auth::DigestAlg::default(), OPERATOR)
+}
+
+impl World {
+    /// Draws a change of the members, for which the operator will ask as soon as it can. Returns
+    /// whether one is possible now.
+    pub(crate) fn reconfigure(&mut self) -> bool {
+        let Some(now) = self.in_force(self.ledger.decided()) else { return false };
+        let Some(operator) = self.clients.iter().position(|client| client.operates) else {
+            return false;
+        };
+        // If the new quorum needs a member with a lost disk, and the leader is lost too, the change
+        // may never be decided.
+        let is_whole = self.whole().len() == self.sites.len();
+        if self.clients[operator].script.len() >= CHANGES_MAX || !is_whole {
+            return false;
+        }
+        let change = self.draw_change(&now);
+        self.show(|| format!("{change:?}"));
+        self.clients[operator].script.push_back(Op::Reconfig(change));
+        true
+    }
+
+    /// Whether a change of the members may be under way.
+    pub(crate) fn is_changing(&self) -> bool {
+        let asks = |client: &Client| {
+            client.operates && !(client.script.is_empty() && client.outstanding.is_empty())
+        };
+        let patience = self.options.manners().patience * 2;
+        self.clients.iter().any(asks)
+            || !self.listed().into_iter().all(|member| self.has_listed_voters(member))
+            || (self.changed_at != Time::ZERO && self.now.since(self.changed_at) < patience)
+    }
+
+    fn draw_change(&mut self, now: &Configuration) -> Reconfiguration {
+        let all: Vec<i64> = self.sites.iter().map(id).collect();
+        let (inside, outside): (Vec<i64>, Vec<i64>) =
+            all.iter().partition(|id| now.servers.contains_key(id));
+        let one = *self.rng.pick(&inside);
+        let other = if outside.is_empty() { one } else { *self.rng.pick(&outside) };
+        let leader = self.leader().map_or(one, |leader| id(&self.sites[leader]));
+        let votes = self.rng.percent(70);
+        let mut change = Reconfiguration { version: -1, ..Reconfiguration::default() };
+        match self.rng.below(7) {
+            0 => change.joining = vec![server(other, votes)],
+            1 => change.leaving = vec![one],
+            2 => change.joining = vec![server(one, !now.votes(one))],
+            3 => change.leaving = vec![leader],
+            4 => {
+                (change.joining, change.leaving) = (vec![server(other, votes)], vec![one]);
+            }
+            5 => change.joining = vec![server(leader, false)],
+            _ => {
+                let some = all.into_iter().filter(|_| self.rng.percent(70)).collect::<Vec<_>>();
+                change.members =
+                    some.into_iter().map(|id| server(id, self.rng.percent(80))).collect();
+                if change.members.is_empty() {
+                    change.leaving = vec![one];
+                }
+            }
+        }
+        // Mostly the operator names no version to which the change applies. It cannot name that of
+        // the first configuration, which it does not know.
+        if now.version as u32 != 0 && self.rng.one_in(4) {
+            change.version = now.version;
+        }
+        change
+    }
+
+    /// The configuration after the entry with this key.
+    fn in_force(&self, key: i64) -> Option<Configuration> {
+        self.ledger.configuration(key).cloned().or_else(|| self.options.configuration())
+    }
+
+    /// The members that must serve in the end: those of the core that belong to the ensemble.
+    pub(crate) fn required(&self) -> Vec<usize> {
+        if !self.healed || !self.options.reconfig() {
+            return self.core.clone();
+        }
+        let Some(now) = self.in_force(self.ledger.decided()) else { return self.core.clone() };
+        let is_in = |member: &usize| now.servers.contains_key(&id(&self.sites[*member]));
+        self.core.iter().copied().filter(is_in).collect()
+    }
+
+    /// Notes which changes of the members have ended, over an engine that follows behind the service.
+    pub(crate) fn note_changes(&mut self, member: usize) {
+        if !self.options.orders_requests() {
+            return;
+        }
+        let site = &self.sites[member];
+        let Some(host) = site.host.as_ref().filter(|_| site.serves()) else { return };
+        let applied = self.ledger.entry_in(host.last(), site.tip);
+        let has_new = self.ledger.changes(self.changes_ended, applied).next().is_some();
+        if has_new && host.member.has_reconfigured() {
+            self.changes_ended = applied;
+        }
+    }
+
+    /// All configurations that a member still follows, or may follow later.
+    pub(crate) fn configurations(&self) -> Vec<Configuration> {
+        if !self.edited().is_empty() {
+            return self.edited().to_vec();
+        }
+        let decided = self.ledger.decided();
+        let mut all: Vec<Configuration> = self.in_force(decided).into_iter().collect();
+        if self.options.orders_requests() {
+            // Whoever has asked for a later change has no answer yet, and may not rely on it.
+            all.extend(self.in_force(self.changes_ended));
+            all.extend(self.ledger.changes(self.changes_ended, decided).cloned());
+        }
+        for site in &self.sites {
+            all.extend(self.ledger.changes(decided, site.tip).cloned());
+            let kept = [wire::quorum::CONFIGURATION, wire::quorum::NEXT_CONFIGURATION]
+                .map(|name| site.kept(name));
+            let first = self.options.ensemble.as_ref().filter(|_| kept[0].is_none());
+            all.extend(first.and_then(|ensemble| ensemble.configuration(site.node)));
+            all.extend(kept.into_iter().flatten().filter_map(|text| Configuration::parse(&text)));
+        }
+        all
+    }
+
+    /// Whether these members are a quorum of the configuration.
+    pub(crate) fn is_quorum(&self, configuration: &Configuration, members: &[usize]) -> bool {
+        configuration.is_quorum(|voter| members.iter().any(|at| id(&self.sites[*at]) == voter))
+    }
+
+    /// Checks that newly decided entries are on the disks of a quorum.
+    pub(crate) fn check_quorums(&self, before: i64, entry: i64) -> Step {
+        if self.options.ensemble.is_none() || entry <= before {
+            return Ok(());
+        }
+        for change in self.ledger.changes(before, entry) {
+            self.check_quorum(self.ledger.entry_in(change.version, entry))?;
+        }
+        self.check_quorum(entry)
+    }
+
+    /// Checks that an entry is on the disks of a quorum of the configuration before it, and of a
+    /// quorum of the one after it. After an edit of the files it needs the old members or the new.
+    fn check_quorum(&self, entry: i64) -> Step {
+        let holders: Vec<usize> = (0..self.sites.len())
+            .filter(|member| self.sites[*member].holds(&self.ledger, entry))
+            .collect();
+        if self.edited().iter().any(|by| self.is_quorum(by, &holders)) {
+            return Ok(());
+        }
+        for key in [self.ledger.before(entry), entry] {
+            let Some(by) = self.edited().last().cloned().or_else(|| self.in_force(key)) else {
+                continue;
+            };
+            if !self.is_quorum(&by, &holders) {
+                let holders: Vec<i64> = holders.iter().map(|at| id(&self.sites[*at])).collect();
+                let what = format!(
+                    "{entry:#x} is decided, but only {holders:?} have it, no quorum of {by}"
+                );
+                return Err(Violation::new("quorum", what));
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks that a configuration is decided when it takes effect at a member. The first one has
+    /// no entry: its version is the beginning of an epoch.
+    pub(crate) fn check_configuration(&self, member: usize, version: i64) -> Step {
+        // Over Raft a configuration counts as soon as it is in the log, and its version is its
+        // index.
+        let has_journal = self.sites[member].slots.is_some();
+        if version as u32 == 0 || has_journal {
+            return Ok(());
+        }
+        if self.ledger.configuration(version).is_none_or(|by| by.version != version) {
+            let node = self.sites[member].node.0;
+            let what = format!("member {node} uses {version:#x}, which no member has logged");
+            return Err(Violation::new("configuration", what));
+        }
+        self.check_quorum(version)
+    }
+}
+
+/// The id of a member in configurations.
+fn id(site: &Site) -> i64 {
+    site.node.0.cast_signed()
+}
+
+fn server(id: i64, votes: bool) -> (i64, String) {
+    let role = if votes { "participant" } else { "observer" };
+    (id, format!("10.0.0.{id}:2888:3888:{role};0.0.0.0:2181"))
+}
+
+const OPERATOR: &str = "super:secret";
+/// The most changes that may wait until the operator can ask for them.
+const CHANGES_MAX: usize = 3;

@@ -1,0 +1,47 @@
+//! Members over an engine that orders requests: each works out the transactions for itself, and all
+//! must come to the same ones.
+
+use crate::events::{Step, World};
+use crate::server::wire_op;
+use base::Zxid;
+use broadcast::{Item, Log};
+use checker::Violation;
+
+impl World {
+    /// The member has worked out what requests do, and has applied that: they were durable here.
+    pub(crate) fn worked_out(&mut self, member: usize, transactions: &[(Zxid, Item)]) -> Step {
+        for (at, record) in transactions {
+            if wire_op(record) == wire::OpCode::CloseSession.number() {
+                self.ended.insert(session_of(record));
+            }
+            self.append(member, PERIOD, *at, record)?;
+            let site = &mut self.sites[member];
+            site.durable = site.tip;
+        }
+        Ok(())
+    }
+
+    /// As [`World::account_for`], for a journal of requests. Their transactions are worked out again
+    /// from the snapshot on, and must be the same.
+    pub(crate) fn account_for_requests(&mut self, member: usize, log: &Log) -> Step {
+        let logged = log.slots.last().map_or(log.applied, |slot| slot.at.max(log.applied));
+        let (has, state) = (self.entry_of_state(logged), self.entry_of_state(log.applied));
+        let site = &mut self.sites[member];
+        if has < site.durable {
+            let (node, durable) = (site.node.0, site.durable);
+            let what = format!("member {node} recovered {has:#x}; durable was {durable:#x}");
+            return Err(Violation::new("durability", what));
+        }
+        site.slots = Some(Box::default());
+        (site.tip, site.durable, site.uncut, site.installing) = (state, state, None, None);
+        Ok(())
+    }
+}
+
+/// The session in the header of a transaction.
+pub(crate) fn session_of(record: &[u8]) -> i64 {
+    record.get(..8).and_then(|b| b.try_into().ok()).map_or(0, i64::from_be_bytes)
+}
+
+/// The period of all transactions where requests are ordered: each position has only one.
+pub(crate) const PERIOD: u64 = 1;

@@ -1,0 +1,103 @@
+//! Scaling by edited files, as a Helm chart does it: the operator starts or stops voters, writes the
+//! new server lines into all files, and restarts the other members.
+//!
+//! The operator keeps to the runbook: it removes less than half of the voters, and begins no edit
+//! before the last one is in force. Any other fault may happen meanwhile.
+
+use crate::ensemble::Engine;
+use crate::events::{Event, World};
+use checker::Configuration;
+use protocol_sim::engines::{Setup, membership};
+use std::time::Duration;
+
+/// What the members' files list.
+#[derive(Clone, Debug)]
+pub(crate) struct Files {
+    pub(crate) setup: Setup,
+    /// For each edit, the members before it and after it. The engines change from one to the other
+    /// without a transaction, so the ledger cannot tell which is in force.
+    pub(crate) edits: Vec<Configuration>,
+}
+
+impl World {
+    /// Adds voters or removes some. Returns whether that was possible now.
+    pub(crate) fn edit_members(&mut self, hold: Duration) -> bool {
+        let (Some(ensemble), Some(files)) = (&self.options.ensemble, &self.files) else {
+            return false;
+        };
+        let step_max = match ensemble.engine {
+            _ if ensemble.reconfig => return false,
+            // Each member counts by its own file, so only quorums that overlap survive a partition.
+            Engine::Zab => 1,
+            Engine::Raft(_) | Engine::Paxos(_) | Engine::Totem(_) => 2,
+            Engine::Other(_) => return false,
+        };
+        let is_ready =
+            |member: usize| self.sites[member].serves() && self.has_listed_voters(member);
+        let is_whole = self.whole().len() == self.sites.len();
+        let is_led = self.options.orders_requests() || self.leader().is_some();
+        if !is_whole || !is_led || !self.listed().into_iter().all(is_ready) {
+            return false;
+        }
+        let (before, Files { mut setup, mut edits }) = (files.setup.clone(), files.clone());
+        let grows = !setup.spares.is_empty() && (setup.voters.len() < 3 || self.rng.one_in(2));
+        let Setup { voters, spares, .. } = &mut setup;
+        let most = ((voters.len() - 1) / 2).max(usize::from(grows)).min(step_max);
+        let (from, to) = if grows { (spares, voters) } else { (voters, spares) };
+        for _ in 0..self.rng.between(most.min(1) as u64, most.min(from.len()) as u64) {
+            to.push(from.remove(self.rng.below(from.len() as u64) as usize));
+        }
+        setup.voters.sort_unstable();
+        self.show(|| format!("the files list the voters {:?}", setup.voters));
+        let parse = |setup: &Setup| Configuration::parse(&membership(setup).to_string());
+        edits.extend([&before, &setup].into_iter().filter_map(parse));
+        self.files = Some(Files { setup, edits });
+        self.run_listed_members();
+        self.restart_each(hold / 4);
+        true
+    }
+
+    /// Starts the members that the files list, and stops the others.
+    pub(crate) fn run_listed_members(&mut self) {
+        let listed = self.listed();
+        for member in 0..self.sites.len() {
+            self.sites[member].frozen = !listed.contains(&member);
+            if self.sites[member].frozen {
+                self.crash(member, false);
+            } else if self.sites[member].host.is_none() {
+                self.schedule(Duration::ZERO, Event::Start { member });
+            }
+        }
+    }
+
+    /// All members but those that the operator has stopped, or has not started yet.
+    pub(crate) fn listed(&self) -> Vec<usize> {
+        let is_spare = |member: &usize| {
+            let node = self.sites[*member].node;
+            self.files.as_ref().is_some_and(|files| files.setup.spares.contains(&node))
+        };
+        (0..self.sites.len()).filter(|member| !is_spare(member)).collect()
+    }
+
+    /// The members before the last edit of the files and after it; empty if there was none.
+    pub(crate) fn edited(&self) -> &[Configuration] {
+        self.files.as_ref().map_or(&[], |files| &files.edits[files.edits.len().saturating_sub(2)..])
+    }
+
+    /// Whether a member has started before the last edit of the server lines.
+    pub(crate) fn has_old_lines(&self, member: usize) -> bool {
+        self.files
+            .as_ref()
+            .is_some_and(|files| files.setup.voters != self.sites[member].voters_read)
+    }
+
+    /// Whether a member has read the last edit, and shows its voters as those in force.
+    pub(crate) fn has_listed_voters(&self, member: usize) -> bool {
+        let Some(files) = self.files.as_ref().filter(|files| !files.edits.is_empty()) else {
+            return true;
+        };
+        let listed = files.setup.voters.iter().map(|node| node.0.cast_signed());
+        let status = self.sites[member].host.as_ref().and_then(|host| host.member.status());
+        !self.has_old_lines(member) && status.is_some_and(|it| it.configuration.voters().eq(listed))
+    }
+}

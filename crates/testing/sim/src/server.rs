@@ -1,0 +1,453 @@
+//! A running member with its host: the work of a server's threads, one step at a time.
+//!
+//! The steps are those of the real server. It gives inputs to the member, performs the outputs in
+//! order, syncs the journal once, tells the member what is durable, and then serves each connection
+//! that has changed. The member may crash between any two steps.
+
+mod host;
+
+pub(crate) use host::Host;
+
+use crate::events::{Act, Event, Step, World};
+use crate::observe;
+use crate::requests::{PERIOD, session_of};
+use crate::silence::Contact;
+use crate::site::Done;
+use crate::snapshots::Snapshot;
+use base::{Machine, Time, Zxid};
+use checker::{Violation, Work};
+use node::{Input, Output, Progress, Recorder};
+use protocol_sim::engines::Counted;
+use std::time::Duration;
+use trace::Event as Happened;
+
+impl World {
+    pub(crate) fn wake_for_inbox(&mut self, member: usize) {
+        if self.sites[member].host.as_ref().is_some_and(|host| !host.inbox.is_empty()) {
+            let delay = self.between(Duration::from_micros(5), Duration::from_micros(400));
+            self.wake_at(member, self.now + delay);
+        }
+    }
+
+    /// Plans an event for the member's deadline.
+    pub(crate) fn wake_for_deadline(&mut self, member: usize) {
+        let site = &self.sites[member];
+        if let Some(deadline) = site.host.as_ref().and_then(|host| host.member.deadline()) {
+            self.wake_at(member, site.clock.world(deadline));
+        }
+    }
+
+    fn wake_at(&mut self, member: usize, at: Time) {
+        let site = &mut self.sites[member];
+        let (at, start) = (at.max(self.now), site.start);
+        let Some(host) = &mut site.host else { return };
+        if host.cycle_at.is_none_or(|earlier| at < earlier) {
+            host.cycle_at = Some(at);
+            self.schedule_at(at, Event::Member { member, start, act: Act::Cycle });
+        }
+    }
+
+    /// Whether the member still has something to do now. An earlier cycle may have done it; if that
+    /// were not noticed, each cycle would plan the next one, and they would become ever more.
+    pub(crate) fn is_due(&self, member: usize) -> bool {
+        let host = self.sites[member].host.as_ref();
+        host.and_then(|host| host.cycle_at).is_some_and(|at| at <= self.now)
+    }
+
+    /// Gives the member everything that has arrived: first what came on its links, then requests,
+    /// and its timers last. So it knows everything that its clients have sent before it ends a
+    /// session.
+    pub(crate) fn cycle(&mut self, member: usize) -> Step {
+        let overlap = self.options.overlap;
+        let Some(host) = &mut self.sites[member].host else { return Ok(()) };
+        host.cycle_at = None;
+        if host.committing && !overlap {
+            return Ok(()); // a cycle follows the commit
+        }
+        let defers = host.member.order() == node::Order::Requests && !host.news.is_empty();
+        if defers {
+            host.member.defer_applying();
+        }
+        self.hear_news(member)?;
+        let Some(host) = &mut self.sites[member].host else { return Ok(()) };
+        let submissions = std::mem::take(&mut host.inbox);
+        let wall = self.wall(member);
+        if !submissions.is_empty() {
+            if self.boundary(member)? {
+                return Ok(());
+            }
+            self.handle(member, Input::Submitted { submissions, wall })?;
+        }
+        // Requests that came meanwhile, and connections that have closed, go before the timers too.
+        if let Some(host) = &mut self.sites[member].host
+            && !host.inbox.is_empty()
+        {
+            let submissions = std::mem::take(&mut host.inbox);
+            self.handle(member, Input::Submitted { submissions, wall })?;
+        }
+        let due = self.sites[member].host.as_ref().and_then(|host| host.member.deadline());
+        if due.is_some_and(|due| due <= self.local(member)) {
+            self.handle(member, Input::TimerExpired { wall })?;
+        }
+        if defers {
+            self.drive(member, |host, now, out| host.member.apply_deferred(now, wall, out))?;
+        }
+        self.go_on(member);
+        Ok(())
+    }
+
+    /// Plans the events that follow from a step of the member.
+    pub(crate) fn go_on(&mut self, member: usize) {
+        self.sync_if_dirty(member);
+        self.wake_for_inbox(member);
+        self.wake_for_deadline(member);
+    }
+
+    fn sync_if_dirty(&mut self, member: usize) {
+        let site = &mut self.sites[member];
+        let Some(host) = &mut site.host else { return };
+        let dirty = host.journal.as_ref().is_some_and(Recorder::is_dirty);
+        if !dirty || host.committing {
+            return;
+        }
+        host.committing = true;
+        let slow = self.now < site.slow_sync_until;
+        let (low, high) = if slow { (50, 2000) } else { (0, 3) };
+        let delay = self.between(Duration::from_millis(low), Duration::from_millis(high));
+        if slow {
+            let site = &mut self.sites[member];
+            site.stalled_at = site.stalled_at.max(self.now + delay);
+        }
+        self.schedule_act(delay, member, Act::Commit);
+    }
+
+    /// Ends the sync of the journal, and tells the member what is durable.
+    pub(crate) fn commit(&mut self, member: usize) -> Step {
+        let Some(host) = &mut self.sites[member].host else { return Ok(()) };
+        host.committing = false;
+        if self.boundary(member)? {
+            return Ok(());
+        }
+        let site = &mut self.sites[member];
+        let Some(journal) = site.host.as_mut().and_then(|host| host.journal.as_mut()) else {
+            return Ok(());
+        };
+        let outcome = journal.commit();
+        if site.disk.is_off() {
+            self.crash(member, true);
+            return Ok(());
+        }
+        match outcome {
+            Ok(Progress::Durable(upto)) => {
+                site.synced();
+                self.do_chores(member)?;
+                self.note("durable", member as u64, upto.0, &[]);
+                if self.boundary(member)? {
+                    return Ok(());
+                }
+                let wall = self.wall(member);
+                self.handle(member, Input::Durable { upto, wall })?;
+            }
+            Ok(Progress::Idle) => {}
+            Err(error) => self.disk_failed(member, &error)?,
+        }
+        self.cycle(member)
+    }
+
+    pub(crate) fn disk_failed(&mut self, member: usize, error: &storage::Error) -> Step {
+        let Some(host) = &mut self.sites[member].host else { return Ok(()) };
+        host.journal = None;
+        host.disk_failed = true;
+        self.reached.disk_failures += 1;
+        if self.options.ensemble.is_none() {
+            self.clients.iter_mut().for_each(crate::client::Client::disk_failed);
+        }
+        self.handle(member, Input::DiskFailed { reason: error.to_string() })
+    }
+
+    /// Gives the member one input, performs its outputs, and then wakes the connections that have
+    /// changed.
+    pub(crate) fn handle(&mut self, member: usize, input: Input) -> Step {
+        self.drive(member, |host, now, out| host.member.handle(now, input, out))
+    }
+
+    /// Has the member take a step, checks it, and performs its outputs.
+    fn drive(
+        &mut self,
+        member: usize,
+        step: impl FnOnce(&mut Host, Time, &mut Vec<Output>),
+    ) -> Step {
+        let mut out = Vec::new();
+        let now = self.local(member);
+        let Some(host) = &mut self.sites[member].host else { return Ok(()) };
+        step(host, now, &mut out);
+        let worked_out = host.member.take_transactions();
+        self.sites[member].installs(&out);
+        self.worked_out(member, &worked_out)?;
+        self.check_gate(member)?;
+        // What a member has applied counts as decided from here on, even if no client ever sees it.
+        self.look_at(member)?;
+        self.note_changes(member);
+        self.take_notices(member);
+        if self.boundary(member)? {
+            return Ok(());
+        }
+        self.note_ends(member, &out);
+        self.perform(member, out)?;
+        self.wake_touched(member)
+    }
+
+    /// Checks that everything the member has applied is durable. A client could otherwise see what
+    /// a crash takes back.
+    pub(crate) fn check_gate(&self, member: usize) -> Step {
+        let site = &self.sites[member];
+        let Some(host) = &site.host else { return Ok(()) };
+        let applied = host.last();
+        let entry = self.ledger.entry_in(applied, site.tip);
+        if site.serves() && entry > site.durable && applied as u32 != 0 {
+            let what =
+                format!("{} has applied {applied:#x}, durable is {:#x}", site.node.0, site.durable);
+            return Err(Violation::new("gate", what));
+        }
+        Ok(())
+    }
+
+    /// Compares what a serving member has applied with the order.
+    fn look_at(&mut self, member: usize) -> Step {
+        let site = &mut self.sites[member];
+        let (serves, leads, tip) = (site.serves(), site.leads(), site.tip);
+        let Some(host) = &mut site.host else { return Ok(()) };
+        let last = host.last();
+        if !serves || (host.served && host.seen == last) {
+            host.served = serves;
+            return Ok(());
+        }
+        let begins = !std::mem::replace(&mut host.served, true);
+        (site.lost, site.has_served) = (false, true);
+        host.seen = last;
+        let digest = host.shared.0.borrow().tree.digest();
+        if leads && last as u32 == 0 && last != 0 && !self.ledger.is_begun(last) {
+            self.ledger.begin_epoch(last, tip)?;
+            self.reached.leaders += 1;
+            self.led_since = self.now;
+        }
+        let entry = self.ledger.entry_in(last, tip);
+        if !self.ledger.leads_to(entry, tip) {
+            let what = format!(
+                "member {} has applied {last:#x}, but its log ends with {tip:#x} without it",
+                self.sites[member].node.0
+            );
+            return Err(Violation::new("order.applied", what));
+        }
+        let before = self.ledger.decided();
+        self.ledger.decide(entry)?;
+        if !self.options.orders_requests() {
+            self.check_quorums(before, entry)?;
+        }
+        if self.sites[member].is_diverged {
+            return Ok(()); // refused requests carry no digest, so it may not have seen one yet
+        }
+        self.ledger.digest(entry, digest)?;
+        if begins && self.options.ensemble.is_some() {
+            self.see_tree(member)?;
+        }
+        Ok(())
+    }
+
+    /// Records the member's tree, which `check` will compare with its model.
+    pub(crate) fn see_tree(&mut self, member: usize) -> Step {
+        let Some(host) = &self.sites[member].host else { return Ok(()) };
+        let tree = observe::tree(&host.shared.0.borrow().tree)?;
+        self.trees.push(tree);
+        Ok(())
+    }
+
+    /// Records which sessions the member ends. It refuses them from now on, even if the disk never
+    /// gets the entries.
+    fn note_ends(&mut self, member: usize, out: &[Output]) {
+        let Some(host) = &self.sites[member].host else { return };
+        if host.member.order() == node::Order::Requests {
+            return; // a request that closes a session may be refused
+        }
+        for output in out {
+            host.member.each_item(output, |_, record| {
+                if wire_op(record) == wire::OpCode::CloseSession.number() {
+                    self.ended.insert(session_of(record));
+                }
+            });
+        }
+    }
+
+    fn wake_touched(&mut self, member: usize) -> Step {
+        let now = self.local(member);
+        let Some(host) = &mut self.sites[member].host else { return Ok(()) };
+        let touched = std::mem::take(&mut host.shared.0.borrow_mut().table.touched);
+        for id in touched {
+            let Some(host) = &mut self.sites[member].host else { return Ok(()) };
+            if let Some(connection) = host.shared.0.borrow().table.connections.get(&id)
+                && connection.is_open()
+                && let Some(wire) = host.wires.get_mut(&id).filter(|wire| !wire.opened)
+            {
+                wire.opened = true;
+                let (earliest, latest) = (connection.last_heard(), now);
+                let contact = Contact { earliest, latest, timeout: connection.timeout() };
+                host.contacts.insert(connection.session().0, contact);
+            }
+            self.serve(member, id)?;
+        }
+        Ok(())
+    }
+
+    pub(crate) fn perform(&mut self, member: usize, out: Vec<Output>) -> Step {
+        let works_out = self.options.orders_requests();
+        for output in out {
+            let site = &mut self.sites[member];
+            let Some(disk_failed) = site.host.as_ref().map(|host| host.disk_failed) else {
+                return Ok(());
+            };
+            let logged = if works_out { Vec::new() } else { site.logs(&self.ledger, &output) };
+            if disk_failed && let Some((_, at, _)) = logged.first() {
+                let what = format!("{at} was logged after the disk had failed");
+                return Err(Violation::new("disk.silence", what));
+            }
+            self.logged(member, logged)?;
+            if let Output::BeginInstall { at } = &output {
+                // Where requests are ordered, the state may prove to be later than it was said to be.
+                let host = self.sites[member].host.as_ref().filter(|_| works_out);
+                let coming = self.entry_of_state(host.map_or(*at, |host| Zxid(host.last())));
+                if let Some(slots) = &mut self.sites[member].slots {
+                    slots.coming = coming;
+                }
+            }
+            let site = &mut self.sites[member];
+            // Requests are worked out when they are decided, and what is cut is not.
+            if !(works_out && matches!(output, Output::Cut { .. })) {
+                site.begins(&self.ledger, &output);
+            }
+            let Some(host) = &mut site.host else { return Ok(()) };
+            let Some(journal) = &mut host.journal else {
+                self.other(member, output)?;
+                continue;
+            };
+            let done = Done::of(&output, site.slots.is_some());
+            match journal.perform(output) {
+                Ok(None) => {
+                    site.has_done(&self.ledger, done);
+                    if let Done::Installed(_) = done {
+                        let behind = site.votes_behind_state();
+                        self.logged(member, behind)?;
+                        let site = &mut self.sites[member];
+                        site.durable = site.tip;
+                    }
+                }
+                Ok(Some(output)) => self.other(member, output)?,
+                Err(_) if site.disk.is_off() => {
+                    self.crash(member, true);
+                    return Ok(());
+                }
+                Err(error) => return self.disk_failed(member, &error),
+            }
+            if self.boundary(member)? {
+                return Ok(());
+            }
+        }
+        Ok(())
+    }
+
+    /// The key of the last entry in a state that another member sends. That member need not serve
+    /// clients yet, so over Raft the entry can be decided before the world knows it.
+    pub(crate) fn entry_of_state(&self, at: Zxid) -> i64 {
+        if self.options.orders_requests() {
+            return if at == Zxid::ZERO { 0 } else { self.ledger.key(PERIOD, at) };
+        }
+        let decided = self.ledger.entry_at(at.0);
+        let logged = self.sites.iter().map(|site| self.ledger.entry_in(at.0, site.tip));
+        if decided == at.0 { logged.max().unwrap_or(decided) } else { decided }
+    }
+
+    /// The member logs these transactions, each with the number of its leader's term.
+    fn logged(&mut self, member: usize, transactions: Vec<Counted>) -> Step {
+        transactions
+            .iter()
+            .try_for_each(|(term, at, record)| self.append(member, *term, *at, record))
+    }
+
+    pub(crate) fn append(&mut self, member: usize, term: u64, at: Zxid, record: &[u8]) -> Step {
+        self.note("append", at.0 as u64, member as u64, record);
+        let site = &mut self.sites[member];
+        let new = self.ledger.append_in(term, site.tip, at, record)?.cloned();
+        site.tip = self.ledger.key(term, at);
+        if let Some(votes) = site.slots.as_mut().and_then(|slots| slots.votes.as_mut()) {
+            votes.push(site.tip);
+        }
+        let Some(commit) = new else { return Ok(()) };
+        self.show(|| format!("{commit:x?}"));
+        self.check_ttls(record)?;
+        if let Work::Open { .. } = commit.work {
+            self.heard.insert(commit.session, self.now);
+        }
+        // The ledger reads every failed request of a member itself so, and only renewals name a session.
+        if matches!(commit.work, Work::ReapFailed { .. })
+            && self.ledger.opened(commit.session).is_none()
+        {
+            self.asked_while_local.insert(commit.session);
+        }
+        let closes = match commit.work {
+            Work::Expire => {
+                self.check_expiry(member, commit.session)?;
+                true
+            }
+            Work::Asked { .. } => wire_op(record) == wire::OpCode::CloseSession.number(),
+            Work::Open { .. }
+            | Work::Renew { .. }
+            | Work::Reap { .. }
+            | Work::ReapFailed { .. }
+            | Work::Lead => false,
+        };
+        if closes && let Some(host) = &mut self.sites[member].host {
+            host.contacts.remove(&commit.session);
+        }
+        Ok(())
+    }
+
+    #[allow(clippy::wildcard_enum_match_arm)] // outputs for the journal get here if it has failed
+    fn other(&mut self, member: usize, output: Output) -> Step {
+        match output {
+            Output::TakeSnapshot => {
+                let site = &mut self.sites[member];
+                let Some(host) = &mut site.host else { return Ok(()) };
+                let walk = host.shared.0.borrow().tree.begin_walk();
+                host.snapshot = Some(Snapshot::Begun(walk, site.tip));
+                self.snapshot_soon(member);
+                Ok(())
+            }
+            Output::Event(
+                Happened::DigestMismatch { zxid }
+                | Happened::Ensemble(trace::Ensemble::Notice(trace::Notice::Diverged { zxid })),
+            ) => self.saw_wrong_digest(member, zxid),
+            Output::Event(event) => {
+                let now = self.local(member);
+                if let Happened::SessionRenewed { session } = event
+                    && let Some(host) = &mut self.sites[member].host
+                    && let Some(contact) = host.contacts.get_mut(&session.0)
+                {
+                    // The client was heard, even if its connection is gone by now.
+                    contact.latest = now;
+                }
+                if let Happened::SessionUpgraded { .. } = event {
+                    self.reached.upgrades += 1;
+                }
+                if let Happened::SessionExpired { session, .. } = event {
+                    self.check_decided_expiry(member, session.0)?;
+                }
+                self.happened(member, &event)
+            }
+            output => self.among_members(member, output),
+        }
+    }
+}
+
+/// The number of the operation in the header of a logged transaction.
+pub(crate) fn wire_op(record: &[u8]) -> i32 {
+    record.get(28..32).and_then(|b| b.try_into().ok()).map_or(0, i32::from_be_bytes)
+}

@@ -1,0 +1,84 @@
+//! What a server keeps in memory for its member. A crash loses all of it.
+
+use crate::connections::Wire;
+use crate::peers::{Read, Source};
+use crate::power::PoweredDisk;
+use crate::shared::Shared;
+use crate::silence::Contact;
+use crate::snapshots::Snapshot;
+use base::{ConnectionId, Time};
+use broadcast::LinkId;
+use keeper::Submissions;
+use node::{Member, Recorder};
+use std::collections::{BTreeMap, VecDeque};
+
+/// A running member, with everything that its server keeps in memory for it.
+pub(crate) struct Host {
+    pub(crate) shared: Shared,
+    pub(crate) member: Member<Shared>,
+    /// `None` once the journal has failed.
+    pub(crate) journal: Option<Recorder<PoweredDisk>>,
+    pub(crate) inbox: Submissions,
+    /// What has arrived on the member's links, and was not given to the member yet.
+    pub(crate) news: VecDeque<sim_kit::net::News>,
+    pub(crate) snapshot: Option<Snapshot>,
+    /// States that are being sent to other members.
+    pub(crate) sources: BTreeMap<LinkId, Source>,
+    /// Reads of the disk that the member has asked for.
+    pub(crate) reads: VecDeque<Read>,
+    pub(crate) wires: BTreeMap<ConnectionId, Wire>,
+    /// The number of connections that were accepted, from which each gets its id.
+    pub(crate) generation: u32,
+    /// When the client of each session was last heard.
+    pub(crate) contacts: BTreeMap<i64, Contact>,
+    /// Whether a sync of the journal is under way.
+    pub(crate) committing: bool,
+    /// The time of the planned cycle, if there is one.
+    pub(crate) cycle_at: Option<Time>,
+    pub(crate) disk_failed: bool,
+    /// Whether a snapshot could not be written.
+    pub(crate) snapshot_failed: bool,
+    /// The last zxid that the world has compared with the order.
+    pub(super) seen: i64,
+    /// Whether the member served clients at that time.
+    pub(super) served: bool,
+}
+
+impl Host {
+    /// The host of a member that has just started.
+    pub(crate) fn new(
+        shared: Shared,
+        member: Member<Shared>,
+        journal: Recorder<PoweredDisk>,
+        contacts: BTreeMap<i64, Contact>,
+    ) -> Host {
+        Host {
+            shared,
+            member,
+            journal: Some(journal),
+            inbox: Submissions::default(),
+            news: VecDeque::new(),
+            snapshot: None,
+            sources: BTreeMap::new(),
+            reads: VecDeque::new(),
+            wires: BTreeMap::new(),
+            generation: 0,
+            contacts,
+            committing: false,
+            cycle_at: None,
+            disk_failed: false,
+            snapshot_failed: false,
+            seen: 0,
+            served: false,
+        }
+    }
+
+    /// The last zxid in the member's tree.
+    pub(crate) fn last(&self) -> i64 {
+        self.shared.0.borrow().tree.last_zxid().0
+    }
+
+    pub(crate) fn is_idle(&self) -> bool {
+        self.inbox.is_empty() && !self.committing && self.snapshot.is_none()
+    }
+}

@@ -1,0 +1,222 @@
+//! The last part of a run: all faults end, and then all clients must be served and all members
+//! agree.
+
+use crate::client::{Client, Phase};
+use crate::events::{Event, Step, World};
+use crate::report::Ending;
+use crate::server::Host;
+use base::Time;
+use checker::{Fate, Violation};
+use sim_kit::clock::UNIT;
+use sim_kit::partition::pairs;
+use std::time::Duration;
+
+impl World {
+    /// Ends all faults, either for all members or for enough of them. The other members are cut off
+    /// and stay as they are.
+    pub(crate) fn heal(&mut self) -> Step {
+        (self.healed, self.healed_at) = (true, self.now);
+        self.note("heal", 0, 0, &[]);
+        self.core = self.choose_core();
+        self.net.unblock_all();
+        for member in 0..self.sites.len() {
+            if self.core.contains(&member) {
+                self.mend_site(member);
+            } else {
+                self.freeze(member);
+            }
+        }
+        let is_core = |member: usize| self.core.contains(&member);
+        let between: Vec<_> =
+            pairs(self.sites.len()).filter(|(a, b)| is_core(*a) != is_core(*b)).collect();
+        self.net.block(&between);
+        self.net.reflow_all(self.now);
+        self.plan_net();
+        for client in &mut self.clients {
+            client.silent_until = Time::ZERO;
+            if client.operates {
+                client.script.clear();
+            }
+        }
+        self.leave_some_behind();
+        let calm = self.options.duration / 4 + Duration::from_secs(1);
+        self.schedule(calm, Event::Settle);
+        Ok(())
+    }
+
+    /// Draws the members for which the faults end: all, or a quorum and all observers.
+    fn choose_core(&mut self) -> Vec<usize> {
+        let mut core = self.listed();
+        let Some(ensemble) = self.options.ensemble.as_ref().filter(|e| e.core_only) else {
+            return core;
+        };
+        let voters = ensemble.setup.voters.len();
+        let size = self.rng.between(voters as u64 / 2 + 1, voters as u64) as usize;
+        let (configurations, whole) = (self.configurations(), self.whole());
+        for left in (size + 1..=voters).rev() {
+            let out = core[self.rng.below(left as u64) as usize];
+            let rest: Vec<usize> = core.iter().copied().filter(|member| *member != out).collect();
+            let has_disk = |member: &usize| whole.contains(member) && self.has_vote(*member);
+            let able: Vec<usize> = rest.iter().copied().filter(has_disk).collect();
+            if configurations.iter().all(|configuration| self.is_quorum(configuration, &able)) {
+                core = rest;
+            }
+        }
+        core
+    }
+
+    /// Whether a member can complete a quorum. One that has joined with an empty disk cannot be told
+    /// from one whose disk was replaced, so it does not vote before it has caught up with the others.
+    fn has_vote(&self, member: usize) -> bool {
+        let site = &self.sites[member];
+        if self.options.has_journal() { site.has_served } else { site.epochs.held.1 > 0 }
+    }
+
+    /// Lets some clients disappear without closing their sessions, which the ensemble must then
+    /// end.
+    fn leave_some_behind(&mut self) {
+        if self.options.ensemble.is_none() || self.options.has_journal() {
+            return;
+        }
+        for index in 0..self.clients.len() {
+            if self.clients[index].operates || !self.rng.one_in(4) {
+                continue;
+            }
+            self.clients[index].gone = true;
+            self.reached.abandoned += u64::from(self.clients[index].session != 0);
+            if let Some(link) = self.clients[index].link().filter(|_| self.rng.one_in(2)) {
+                self.drop_link(link);
+            }
+        }
+    }
+
+    fn mend_site(&mut self, member: usize) {
+        let among_others = self.options.ensemble.is_some();
+        let rate = if among_others { self.calm_rate() } else { UNIT };
+        let site = &mut self.sites[member];
+        site.boundary = None;
+        site.recovery_fuse = None;
+        site.slow_sync_until = Time::ZERO;
+        site.disk.repair();
+        if site.host.as_ref().is_some_and(|host| host.disk_failed) {
+            // An operator who repairs a disk turns the power off, so data that was only in its
+            // cache is lost.
+            self.crash(member, true);
+        }
+        if self.has_old_settings(member) || self.has_old_lines(member) {
+            self.crash(member, false);
+        }
+        if among_others {
+            self.set_rate(member, rate);
+        }
+    }
+
+    /// Stops a member outside of the core, pauses it, or lets it run alone, until the end.
+    fn freeze(&mut self, member: usize) {
+        self.sites[member].frozen = true;
+        match self.rng.below(3) {
+            0 => self.crash(member, true),
+            1 => self.sites[member].paused_until = Time(u64::MAX),
+            _ => {}
+        }
+    }
+
+    /// Ends the run if all clients have been served and all members agree; looks again later if
+    /// not.
+    pub(crate) fn settle(&mut self) -> Step {
+        if !self.is_settling() {
+            self.settle_by = self.now + self.options.settles_within();
+        }
+        self.check_synced_followers()?;
+        let left_behind = self.left_behind()?;
+        let quiet = self.links.values().all(|link| {
+            link.in_flight == 0 || !link.client_up || !self.core.contains(&link.member)
+        });
+        let idle = self.required().iter().all(|member| {
+            let site = &self.sites[*member];
+            site.serves()
+                && site.host.as_ref().is_some_and(Host::is_idle)
+                && self.follows_its_file(*member)
+        });
+        // Clients with recipes need a quorum. Whether all members agree is for other runs to find out.
+        let settled = if self.apps.is_empty() {
+            self.clients.iter().all(is_done) && quiet && idle && self.agree()
+        } else {
+            self.apps_have_left()
+        };
+        if settled {
+            if !left_behind {
+                return self.end();
+            }
+            // The run waits until sessions without a client have expired, which takes as long as
+            // their timeouts.
+            self.settle_by = self.settle_by.max(self.now + Duration::from_secs(1));
+        }
+        if self.now > self.settle_by {
+            return Err(Violation::new("liveness", self.what_is_missing(quiet, idle)));
+        }
+        self.schedule(Duration::from_millis(20), Event::Settle);
+        Ok(())
+    }
+
+    /// Whether all required members have applied everything that is decided, and have logged
+    /// nothing else.
+    fn agree(&self) -> bool {
+        let decided = self.ledger.decided();
+        let has_all = |member: &usize| {
+            let site = &self.sites[*member];
+            let last = site.host.as_ref().map_or(0, Host::last);
+            self.ledger.entry_in(last, site.tip) == decided && site.tip == decided
+        };
+        self.options.ensemble.is_none() || self.required().iter().all(has_all)
+    }
+
+    fn what_is_missing(&self, quiet: bool, idle: bool) -> String {
+        let mut waiting: Vec<String> = self
+            .clients
+            .iter()
+            .filter(|client| !is_done(client))
+            .map(|c| format!("{:?} {:#x} {:?}", c.phase, c.session, c.outstanding.front()))
+            .collect();
+        waiting.extend(self.unserved_apps());
+        let members: Vec<String> = self
+            .required()
+            .iter()
+            .map(|member| {
+                let site = &self.sites[*member];
+                let last = site.host.as_ref().map(Host::last);
+                let (node, serves, tip) = (site.node.0, site.serves(), site.tip);
+                let wanted = site.host.as_ref().map(|it| it.member.keeper().settings_not_in_force());
+                let is_idle = site.host.as_ref().map(Host::is_idle);
+                format!("{node} serves {serves} applied {last:x?} logged {tip:#x} idle {is_idle:?} wants {wanted:?}")
+            })
+            .collect();
+        let decided = self.ledger.decided();
+        format!(
+            "members idle {idle}, links quiet {quiet}, decided {decided:#x}: {members:?}, waiting: \
+             {waiting:?}"
+        )
+    }
+
+    fn end(&mut self) -> Step {
+        let required = self.required();
+        for member in &required {
+            self.see_tree(*member)?;
+        }
+        for client in &mut self.clients {
+            // A removed member may lack decided entries, and so its clients may lack replies and
+            // events.
+            let link = client.link().and_then(|link| self.links.get(&link));
+            let is_served = link.is_none_or(|link| required.contains(&link.member));
+            let is_whole = is_served && !client.gone;
+            client.disconnected(if is_whole { Fate::Whole } else { Fate::Broken });
+        }
+        self.ending = Some(Ending::Converged);
+        Ok(())
+    }
+}
+
+fn is_done(client: &Client) -> bool {
+    let open = matches!(client.phase, Phase::Open(_)) && !client.reads_alone();
+    client.gone || client.outstanding.is_empty() && (open || client.retired)
+}

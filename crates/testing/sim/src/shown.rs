@@ -1,0 +1,33 @@
+//! Remembers which zxids clients have seen, from which follows what later replies must show.
+
+use crate::client::Client;
+use crate::ledger::Ledger;
+use checker::Op;
+
+/// The highest zxid that any client has seen.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Shown {
+    last: i64,
+    /// Whether there is only one server, so that every read follows everything that any client has
+    /// seen.
+    alone: bool,
+}
+
+impl Shown {
+    pub(crate) fn new(alone: bool) -> Shown {
+        Shown { last: 0, alone }
+    }
+
+    /// Records that a client has seen this zxid.
+    pub(crate) fn hear(&mut self, ledger: &Ledger, zxid: i64) {
+        self.last = self.last.max(ledger.shown_by(zxid));
+    }
+
+    /// The least zxid that the reply to an operation must show. A write, and a linearizable read,
+    /// must follow everything that any client has seen. Another read must follow what this client
+    /// has seen.
+    pub(crate) fn must_see(&self, client: &Client, op: &Op) -> i64 {
+        let linearizable = op.is_write() || (client.linearizable && op.shows_nodes());
+        if self.alone || linearizable { self.last } else { client.last_zxid }
+    }
+}

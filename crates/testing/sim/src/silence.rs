@@ -1,0 +1,158 @@
+//! Checks when sessions end: no member may end one too early or too late, by how long its client
+//! was silent.
+
+use crate::client::Phase;
+use crate::events::{Act, Step, World};
+use base::{ConnectionId, Time};
+use checker::{Silence, Violation};
+use std::time::Duration;
+
+/// When a member last heard from a session's client, by the member's clock. A handshake may count
+/// from its arrival or from its end, so there are two times.
+#[derive(Clone, Copy)]
+pub(crate) struct Contact {
+    pub(crate) earliest: Time,
+    pub(crate) latest: Time,
+    pub(crate) timeout: Duration,
+}
+
+impl World {
+    /// A member has decided that a session is over. The client's silence counts now: a leader whose
+    /// window is full appends the entry much later, and may read from the client in between.
+    pub(crate) fn check_decided_expiry(&mut self, member: usize, session: i64) -> Step {
+        if self.ledger.opened(session).is_none() {
+            return self.check_expiry(member, session); // a local session ends without an entry
+        }
+        self.check_silence(member, session)?;
+        if let Some(host) = &mut self.sites[member].host
+            && !self.options.orders_requests()
+        {
+            host.contacts.remove(&session);
+        }
+        Ok(())
+    }
+
+    pub(crate) fn check_expiry(&self, member: usize, session: i64) -> Step {
+        self.check_peace(session)?;
+        self.check_silence(member, session)
+    }
+
+    fn check_silence(&self, member: usize, session: i64) -> Step {
+        if self.options.orders_requests() {
+            return Ok(()); // this member need not be the one that has decided it
+        }
+        let Some(host) = &self.sites[member].host else { return Ok(()) };
+        let Some(contact) = host.contacts.get(&session) else { return Ok(()) };
+        let lasted = self.local(member).since(contact.earliest);
+        let silence = Silence { lasted, timeout: contact.timeout };
+        if checker::may_expire(silence) {
+            return Ok(());
+        }
+        Err(Violation::new("session.expiry", format!("{session:#x} expired early: {silence:?}")))
+    }
+
+    /// Checks that no session expires whose client is connected, once all faults have ended. A
+    /// leader learns of the clients of other members only with their heartbeats, so during faults
+    /// it may end such a session. Without faults it learns of each client within two ticks.
+    fn check_peace(&self, session: i64) -> Step {
+        let is_served = |id: u32| {
+            let Some(link) = self.links.get(&id).filter(|link| link.server_up) else {
+                return false;
+            };
+            let site = &self.sites[link.member];
+            site.serves() && !site.frozen
+        };
+        let on_the_way = self.options.tick * 2;
+        let in_use = |client: &crate::client::Client| {
+            let is_open = matches!(client.phase, Phase::Open(link) if is_served(link));
+            let silent = self.now.since(client.last_sent);
+            // If the client was silent for long, the news of its last request may reach the leader
+            // too late.
+            let was_silent = if silent < on_the_way { client.was_silent } else { Duration::ZERO };
+            client.session == session
+                && is_open
+                && silent.max(was_silent) + on_the_way < client.timeout
+        };
+        let among_others = self.options.ensemble.is_some();
+        if among_others && self.is_settling() && self.clients.iter().any(in_use) {
+            let what = format!("{session:#x} expired, but its client is connected");
+            return Err(Violation::new("session.peace", what));
+        }
+        Ok(())
+    }
+
+    /// Returns whether there are sessions whose clients are gone, and checks that none lives too
+    /// long. Its timeout counts from the last request of its client, or from the beginning of the
+    /// present leader. Members need some ticks beyond that, and their clocks differ.
+    pub(crate) fn left_behind(&self) -> Result<bool, Violation> {
+        let leader = self.core.iter().find(|member| self.sites[**member].leads());
+        let Some(site) = leader.map(|leader| &self.sites[*leader]) else { return Ok(false) };
+        // Over Raft the world does not know when a leader began.
+        let is_known = self.options.ensemble.is_some() && !self.options.has_journal();
+        let (Some(host), true) = (&site.host, is_known) else {
+            return Ok(false);
+        };
+        let since = self.led_since.max(site.stalled_at).max(self.healed_at);
+        let mut some = false;
+        for (session, ms) in host.shared.0.borrow().tree.sessions() {
+            let session = session.0;
+            let of_app = self.apps.iter().any(|process| process.session() == session);
+            if of_app || self.clients.iter().any(|c| c.session == session && !c.gone) {
+                continue;
+            }
+            let timeout = Duration::from_millis(ms.max(0) as u64);
+            let heard = self.heard.get(&session).copied().unwrap_or(Time::ZERO);
+            let silence = Silence { lasted: self.now.since(since.max(heard)), timeout };
+            let delay = timeout / 10 + self.options.tick * 2 + Duration::from_millis(500);
+            if checker::has_overslept(silence, self.options.tick, delay) {
+                let what = format!("{session:#x} has not expired: {silence:?}");
+                return Err(Violation::new("session.overslept", what));
+            }
+            some = true;
+        }
+        Ok(some)
+    }
+
+    /// Closes idle connections of a member, and checks that no session lives too long.
+    pub(crate) fn sweep(&mut self, member: usize) -> Step {
+        let now = self.local(member);
+        let Some(host) = &self.sites[member].host else { return Ok(()) };
+        let idle: Vec<ConnectionId> = host
+            .shared
+            .0
+            .borrow()
+            .table
+            .connections
+            .iter()
+            .filter(|(_, c)| c.idle_deadline(Duration::from_secs(10)) <= now)
+            .map(|(id, _)| *id)
+            .collect();
+        for id in idle {
+            self.close_connection(member, id);
+        }
+        self.wake_for_inbox(member);
+        self.check_silences(member)?;
+        self.schedule_act(Duration::from_millis(200), member, Act::Sweep);
+        Ok(())
+    }
+
+    fn check_silences(&self, member: usize) -> Step {
+        let site = &self.sites[member];
+        let Some(host) = &site.host else { return Ok(()) };
+        let calm = self.now.since(site.stalled_at) > Duration::from_millis(500);
+        let among_others = self.options.ensemble.is_some();
+        if among_others || host.disk_failed || !calm || host.committing {
+            return Ok(());
+        }
+        for (session, contact) in &host.contacts {
+            let lasted = self.local(member).since(contact.latest);
+            let silence = Silence { lasted, timeout: contact.timeout };
+            let delay = Duration::from_millis(500);
+            if checker::has_overslept(silence, self.options.tick, delay) {
+                let what = format!("{session:#x} has not expired: {silence:?}");
+                return Err(Violation::new("session.overslept", what));
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,375 @@
+//! A machine: its disk, its clocks, and the member that may run on it, with what the world knows of
+//! its log.
+
+use crate::epochs::Epochs;
+use crate::ledger::Ledger;
+use crate::power::PoweredDisk;
+use crate::server::Host;
+use crate::votes::VotedLog;
+use base::{NodeId, Time};
+use broadcast::Base;
+use node::Output;
+use protocol_sim::engines::Counted;
+use sim_kit::clock::Clock;
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+use storage::Dirs;
+use storage::simulated::MetadataMode;
+use wire::quorum::{Membership, Rules};
+
+/// A machine, also while no member runs on it.
+pub(crate) struct Site {
+    pub(crate) node: NodeId,
+    pub(crate) disk: PoweredDisk,
+    pub(crate) dirs: Dirs,
+    pub(crate) clock: Clock,
+    pub(crate) wall_offset: i64,
+    pub(crate) keeper_config: Arc<keeper::Config>,
+    /// The voters that its file listed at its last start.
+    pub(crate) voters_read: Vec<NodeId>,
+    pub(crate) host: Option<Host>,
+    /// How often the member has started. Events of earlier starts are dropped.
+    pub(crate) start: u64,
+    /// The keys of two entries: the end of the member's log, and the last one that the member knows
+    /// to be durable. After a crash the log must end between the two.
+    pub(crate) tip: i64,
+    pub(crate) durable: i64,
+    /// The end of the log before the truncation under way. If the log does not reach back to that
+    /// point, the truncation leaves it alone, which only a reader of the log can tell.
+    pub(crate) uncut: Option<i64>,
+    /// The last entry of a state that will replace the log, while that state is being written.
+    pub(crate) installing: Option<i64>,
+    /// The last durable entry before that state came.
+    replaced: i64,
+    /// What a member with a journal has logged in addition to transactions.
+    pub(crate) slots: Option<Box<Slots>>,
+    /// The epochs that the member has promised and begun.
+    pub(crate) epochs: Epochs,
+    pub(crate) paused_until: Time,
+    pub(crate) slow_sync_until: Time,
+    pub(crate) cannot_dial_until: Time,
+    /// The beginning of the one address that it can dial meanwhile, if there is one.
+    pub(crate) can_dial: Option<String>,
+    /// When the member was last unable to do its work in time.
+    pub(crate) stalled_at: Time,
+    /// The file with a flipped bit, and the number of the bit.
+    pub(crate) flipped: Option<(PathBuf, u64)>,
+    /// Whether the disk was replaced by an empty one, and the member has not served since.
+    pub(crate) lost: bool,
+    /// Whether its tree was changed in memory, and it has not noticed yet.
+    pub(crate) is_diverged: bool,
+    /// Whether the member has ever served. One with a journal has its vote from then on.
+    pub(crate) has_served: bool,
+    /// The member crashes after so many more boundaries between steps.
+    pub(crate) boundary: Option<u64>,
+    /// The power goes off during the next start, after this many operations of the disk.
+    pub(crate) recovery_fuse: Option<u64>,
+    /// Whether the member is neither started nor repaired: no file lists it, or the faults do not
+    /// end for it.
+    pub(crate) frozen: bool,
+}
+
+impl Site {
+    pub(crate) fn new(node: NodeId, mode: MetadataMode, keeper: keeper::Config) -> Site {
+        Site {
+            node,
+            disk: PoweredDisk::new(mode),
+            dirs: Dirs::single("/data"),
+            clock: Clock::default(),
+            wall_offset: WALL_AT_START,
+            keeper_config: Arc::new(keeper),
+            voters_read: Vec::new(),
+            host: None,
+            start: 0,
+            tip: 0,
+            durable: 0,
+            uncut: None,
+            installing: None,
+            replaced: 0,
+            slots: None,
+            epochs: Epochs::default(),
+            paused_until: Time::ZERO,
+            slow_sync_until: Time::ZERO,
+            cannot_dial_until: Time::ZERO,
+            can_dial: None,
+            stalled_at: Time::ZERO,
+            flipped: None,
+            lost: false,
+            is_diverged: false,
+            has_served: false,
+            boundary: None,
+            recovery_fuse: None,
+            frozen: false,
+        }
+    }
+
+    /// Whether the member serves clients now. A server alone goes on to serve reads when its disk
+    /// has failed.
+    pub(crate) fn serves(&self) -> bool {
+        let alone = self.keeper_config.alone;
+        self.host.as_ref().is_some_and(|host| alone || host.member.keeper().is_serving())
+    }
+
+    /// Records that what was logged behind this entry is void. A crash may still bring it back, as
+    /// long as nothing is synced.
+    pub(crate) fn retract(&mut self, to: i64) {
+        if to != self.tip {
+            self.uncut.get_or_insert(self.tip);
+            (self.tip, self.durable) = (to, self.durable.min(to));
+        }
+    }
+
+    /// Records that the journal begins to perform an output. A crash may leave the disk as it was,
+    /// or as the output makes it.
+    #[allow(clippy::wildcard_enum_match_arm)] // what takes nothing back changes nothing
+    pub(crate) fn begins(&mut self, ledger: &Ledger, output: &Output) {
+        match output {
+            Output::Truncate { to, .. } => {
+                self.uncut = Some(self.tip);
+                self.durable = self.durable.min(ledger.entry_at(to.0));
+                let (_, end) = &mut self.epochs.written;
+                *end = self.durable.min(*end);
+            }
+            Output::BeginInstall { at } => {
+                self.replaced = self.durable;
+                (self.durable, self.epochs.written.1) = (0, 0);
+                let coming = self.slots.as_ref().map(|slots| slots.coming);
+                self.installing = coming.or_else(|| Some(ledger.entry_at(at.0)));
+            }
+            Output::Cut { from, .. } => {
+                let to = self.slots.as_mut().map_or(0, |slots| slots.cut(*from));
+                self.retract(to);
+            }
+            Output::Slot { slot, .. } => {
+                if let Some(slots) = &mut self.slots {
+                    slots.ends.insert(slot.index, self.tip);
+                }
+            }
+            Output::Announced { base, .. } => {
+                if let Some(slots) = &mut self.slots {
+                    slots.announced = Some(base.clone());
+                }
+            }
+            Output::Base { base, .. } => {
+                if let Some(votes) = self.slots.as_mut().and_then(|slots| slots.votes.as_mut()) {
+                    votes.shorten(base);
+                }
+            }
+            Output::Register { name: raft::TERM | paxos::ROUND, value, .. } => {
+                if let Some(slots) = &mut self.slots {
+                    slots.term = *value;
+                }
+            }
+            Output::Register { name: CURRENT_EPOCH, value, .. }
+                if *value > self.epochs.written.0 =>
+            {
+                // The truncation ends before the epoch is written.
+                (self.epochs.written, self.uncut) = ((*value, self.tip), None);
+            }
+            _ => {}
+        }
+    }
+
+    /// The transactions that an output logs, each with its term over Raft, with the number of its
+    /// proposer's ballot over Paxos, or else with 0.
+    pub(crate) fn logs(&mut self, ledger: &Ledger, output: &Output) -> Vec<Counted> {
+        if let Output::Append { at, record, .. } = output {
+            return vec![(0, *at, record.clone())];
+        }
+        let (Output::Slot { slot, .. }, Some(slots)) = (output, &mut self.slots) else {
+            return Vec::new();
+        };
+        let Some(votes) = &mut slots.votes else {
+            let counted = |(at, item)| (slot.period, at, slot.body.slice_ref(item));
+            return slot.entries().map(counted).collect();
+        };
+        let (stays, new) = votes.take(ledger, slot);
+        self.retract(stays);
+        new
+    }
+
+    /// Over Paxos, the transactions that the votes behind an installed state lead to.
+    pub(crate) fn votes_behind_state(&mut self) -> Vec<Counted> {
+        let Some(slots) = &mut self.slots else { return Vec::new() };
+        let (Some(votes), Some(base)) = (&mut slots.votes, &slots.announced) else {
+            return Vec::new();
+        };
+        votes.begin(base, self.tip)
+    }
+
+    /// Records that the journal has performed an output, which no crash can undo.
+    pub(crate) fn has_done(&mut self, ledger: &Ledger, done: Done) {
+        match done {
+            Done::Truncated(to) => self.tip = ledger.back_to(ledger.entry_at(to), self.tip),
+            Done::Installed(at) => {
+                self.tip = self.installing.unwrap_or_else(|| ledger.entry_at(at));
+                (self.installing, self.uncut) = (None, None);
+                if let Some(slots) = &mut self.slots {
+                    let begins = slots.announced.as_ref().map_or(0, |base| base.index);
+                    slots.ends = BTreeMap::from([(begins, self.tip)]);
+                }
+            }
+            Done::Promised(epoch) => self.epochs.held.0 = epoch,
+            Done::Begun(epoch) => self.epochs.held.1 = epoch,
+            Done::Settled => {}
+            Done::Nothing => return,
+        }
+        self.durable = self.tip;
+    }
+
+    /// Records that a sync has ended, so that everything that was appended is durable.
+    pub(crate) fn synced(&mut self) {
+        if self.installing.is_none() {
+            self.durable = self.tip;
+        } else if self.slots.as_ref().is_some_and(|slots| slots.votes.is_some()) {
+            // A vote from just before the state is durable now, and stays after the state.
+            self.replaced = self.tip;
+        }
+        if let Some(slots) = &self.slots {
+            (self.epochs.held.0, self.uncut) = (slots.term, None);
+        }
+    }
+
+    /// Records that the member's snapshot of another member's state is complete. The state counts
+    /// as durable in the same step.
+    pub(crate) fn installs(&mut self, out: &[Output]) {
+        if let Some(entry) = self.installing
+            && out.iter().any(|output| matches!(output, Output::Install { .. }))
+        {
+            (self.tip, self.durable) = (entry, entry);
+        }
+    }
+
+    /// Checks that the log may end with the entry `last` after a crash.
+    pub(crate) fn may_find(&self, ledger: &Ledger, last: i64) -> Result<(), String> {
+        let last = if self.slots.is_some() { last } else { ledger.entry_at(last) };
+        // Over Paxos, votes behind the state stay.
+        let has_votes = self.slots.as_ref().is_some_and(|slots| slots.votes.is_some());
+        let is_from = |state: i64| last == state || has_votes && ledger.leads_to(state, last);
+        if self.installing.is_some_and(is_from) {
+            return Ok(());
+        }
+        let is_end = |tip: i64| ledger.leads_to(last, tip);
+        let leads = last <= 0 || is_end(self.tip) || self.uncut.is_some_and(is_end);
+        if leads && last.max(0) >= self.durable {
+            return Ok(());
+        }
+        Err(format!(
+            "member {} recovered {last:#x}; durable was {:#x}, logged {:#x}",
+            self.node.0, self.durable, self.tip
+        ))
+    }
+
+    /// Forgets what was on the disk, which was replaced by an empty one.
+    pub(crate) fn forget(&mut self) {
+        (self.tip, self.durable, self.replaced) = (0, 0, 0);
+        (self.uncut, self.installing, self.flipped) = (None, None, None);
+        (self.epochs, self.lost) = (Epochs::default(), true);
+    }
+
+    /// Whether the entry is durable on the disk, or was until a state began to replace the log. A
+    /// disk that was lost counts as having it: without a state its member does not help to elect a
+    /// leader.
+    pub(crate) fn holds(&self, ledger: &Ledger, entry: i64) -> bool {
+        if self.lost {
+            return true;
+        }
+        let end = if self.installing.is_some() { self.replaced } else { self.durable };
+        ledger.leads_to(entry, end)
+    }
+
+    /// The text of a configuration file on the disk.
+    pub(crate) fn kept(&self, name: &str) -> Option<String> {
+        let text = self.disk.inner().contents(&self.dirs.data.join(name))?;
+        String::from_utf8(text).ok()
+    }
+
+    /// The configurations that a start finds: the committed one, and a later one that was seen. If
+    /// the member is not in one of them, the operator adds a line for it, since a server does not
+    /// start without.
+    pub(crate) fn configurations(&self) -> [Option<Membership>; 2] {
+        let parse = |text: &str| Membership::parse(text, &Rules::DEFAULT).ok();
+        let kept = [wire::quorum::CONFIGURATION, wire::quorum::NEXT_CONFIGURATION];
+        let [committed, next] = kept.map(|name| parse(&self.kept(name)?));
+        let id = self.node.0;
+        match committed {
+            Some(others) if others.server(id.cast_signed()).is_none() => {
+                let own = format!("server.{id}=10.0.0.{id}:2888:3888:observer");
+                [parse(&format!("{own}\n{}", others.with_version(0))), None]
+            }
+            committed => [committed, next],
+        }
+    }
+
+    /// Records which epoch is in the file at the end of the process.
+    pub(crate) fn ends(&mut self) {
+        let path = self.dirs.snapshots().join(CURRENT_EPOCH);
+        let text = self.disk.inner().contents(&path).and_then(|text| String::from_utf8(text).ok());
+        self.epochs.stated = text.and_then(|text| text.parse().ok()).unwrap_or(0);
+    }
+
+    /// Whether the member is the primary.
+    pub(crate) fn leads(&self) -> bool {
+        self.host.as_ref().is_some_and(|host| host.member.keeper().is_primary())
+    }
+}
+
+/// What a member over Raft or Paxos has logged in addition to transactions.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Slots {
+    /// For each slot, by its index, the key of the last transaction up to it.
+    pub(crate) ends: BTreeMap<u64, i64>,
+    /// Where the log will begin once the member has received an announced state.
+    pub(crate) announced: Option<Base>,
+    /// The key of the last transaction in that state.
+    pub(crate) coming: i64,
+    /// The term, or the round, that was written last.
+    pub(crate) term: i64,
+    /// Over Paxos, the votes.
+    pub(crate) votes: Option<VotedLog>,
+}
+
+impl Slots {
+    /// Removes all slots from this one on. Returns the last transaction that remains.
+    fn cut(&mut self, from: u64) -> i64 {
+        self.ends.split_off(&from);
+        self.ends.last_key_value().map_or(0, |(_, end)| *end)
+    }
+}
+
+/// What is certain to survive a crash once the journal has performed an output.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Done {
+    Nothing,
+    /// Everything that was logged is durable.
+    Settled,
+    /// The same, and the promise to follow this epoch is durable.
+    Promised(i64),
+    /// The same, and the beginning of this epoch is durable.
+    Begun(i64),
+    /// All entries after this zxid are gone.
+    Truncated(i64),
+    /// A state with this last zxid has replaced everything.
+    Installed(i64),
+}
+
+impl Done {
+    #[allow(clippy::wildcard_enum_match_arm)] // the rest waits for a sync, or is not the journal's
+    pub(crate) fn of(output: &Output, has_journal: bool) -> Done {
+        match output {
+            Output::Register { .. } | Output::Text { .. } if has_journal => Done::Nothing,
+            Output::Truncate { to, .. } => Done::Truncated(to.0),
+            Output::Install { at } => Done::Installed(at.0),
+            Output::Register { name: "acceptedEpoch", value, .. } => Done::Promised(*value),
+            Output::Register { name: CURRENT_EPOCH, value, .. } => Done::Begun(*value),
+            Output::Register { .. } | Output::Text { .. } => Done::Settled,
+            _ => Done::Nothing,
+        }
+    }
+}
+
+/// The name of the file with the epoch whose initial history the member has.
+const CURRENT_EPOCH: &str = "currentEpoch";
+/// What a correct wall clock shows when the world begins, in ms.
+pub(crate) const WALL_AT_START: i64 = 1_700_000_000_000;

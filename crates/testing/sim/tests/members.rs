@@ -1,0 +1,215 @@
+//! Tests of ensembles of whole members.
+
+mod ring;
+mod sequencer;
+
+use broadcast::EngineKind;
+use sim::{Ending, Fault, Options, Reached, Report, members, members_over, run};
+use sim_kit::Campaign;
+use std::time::Duration;
+
+fn seeds(from: u64, seeds: u64) -> Reached {
+    let campaign = Campaign { from, seeds, threads: 2, twice: 20, failures_max: 1 };
+    let (reached, failed) = campaign.run(|seed| run(seed, members(seed)));
+    assert!(failed.is_empty(), "{}", failed[0]);
+    reached
+}
+
+#[test]
+fn ensembles_over_raft_converge_and_reach_what_matters() {
+    let campaign = Campaign { from: 0, seeds: 60, threads: 2, twice: 20, failures_max: 1 };
+    let (reached, failed) = campaign.run(|seed| run(seed, members_over(EngineKind::Raft, seed)));
+    assert!(failed.is_empty(), "{}", failed[0]);
+    let judged = &reached.judged;
+    for (count, least) in [
+        (reached.elections, 150),
+        (reached.leaders, 150),
+        (reached.snaps, 100),
+        (reached.renewals, 300),
+        (reached.snapshots, 300),
+        (reached.disk_failures, 20),
+        (judged.commits, 10_000),
+        (judged.reconfigured, 10),
+        (judged.expired, 50),
+    ] {
+        assert!(count >= least, "{count}, expected at least {least}: {reached}");
+    }
+}
+
+/// Members serve clients over an engine that no part of the product knows.
+#[test]
+fn a_third_engine_carries_the_whole_service() {
+    let campaign = Campaign { from: 0, seeds: 60, threads: 2, twice: 10, failures_max: 1 };
+    let (reached, failed) = campaign.run(|seed| {
+        let mut options = members(seed);
+        if let Some(ensemble) = &mut options.ensemble {
+            ensemble.engine = sim::Engine::Other(sequencer::SEQUENCER);
+            // This engine decides nothing without its sequencer, so that must be among the healed
+            // members.
+            (ensemble.reconfig, ensemble.core_only) = (false, false);
+            ensemble.joiners.clear();
+            // Nor does it know what its disk holds after an error.
+            let beyond = [Fault::Reconfigure, Fault::SyncError, Fault::WriteError, Fault::DiskFull];
+            ensemble.strikes.retain(|strike| !beyond.contains(&strike.fault));
+        }
+        run(seed, options)
+    });
+    assert!(failed.is_empty(), "{}", failed[0]);
+    assert!(reached.judged.commits > 1000, "{reached}");
+}
+
+/// An ensemble over an engine that orders requests, with the faults that the engine knows.
+fn without_a_primary(seed: u64) -> Options {
+    let mut options = members(seed);
+    if let Some(ensemble) = &mut options.ensemble {
+        ensemble.engine = sim::Engine::Other(ring::RING);
+        // Its first voter gives all positions, so that must be among the healed members.
+        (ensemble.reconfig, ensemble.core_only) = (false, false);
+        ensemble.observers_forget = false;
+        ensemble.joiners.clear();
+        // Nor does it know what its disk holds after an error.
+        let beyond = [Fault::Reconfigure, Fault::SyncError, Fault::WriteError, Fault::DiskFull];
+        ensemble.strikes.retain(|strike| !beyond.contains(&strike.fault));
+    }
+    options
+}
+
+/// Every member orders the requests of its own clients, and all must come to the same transactions.
+#[test]
+fn members_without_a_primary_agree_on_what_requests_do() {
+    let campaign = Campaign { from: 0, seeds: 60, threads: 2, twice: 10, failures_max: 1 };
+    let (reached, failed) = campaign.run(|seed| run(seed, without_a_primary(seed)));
+    assert!(failed.is_empty(), "{}", failed[0]);
+    for (count, least) in [
+        (reached.judged.commits, 5_000),
+        (reached.judged.expired, 10),
+        (reached.renewals, 50),
+        (reached.snapshots, 50),
+        (reached.linearizable_reads, 500),
+        (reached.upgrades, 5),
+    ] {
+        assert!(count >= least, "{count} of {least}: {reached}");
+    }
+}
+
+#[test]
+fn some_ensembles_converge() {
+    seeds(130, 20);
+}
+
+#[test]
+fn more_ensembles_converge_and_reach_what_matters() {
+    let reached = seeds(0, 130);
+    for fault in Fault::AMONG_OTHERS {
+        let is_met = reached.faults.get(&fault).is_some_and(|times| *times >= 5);
+        assert!(is_met, "{fault:?} hardly happened: {reached}");
+    }
+    let judged = &reached.judged;
+    for (count, least) in [
+        (reached.elections, 1000),
+        (reached.epochs, 300),
+        (reached.diffs, 500),
+        (reached.truncs, 5),
+        (reached.begun_in_memory, 5),
+        (reached.snaps, 100),
+        (reached.reloads, 5),
+        (reached.log_reads, 100),
+        (reached.renewals, 500),
+        (reached.snapshots, 500),
+        (reached.disk_failures, 30),
+        (reached.linearizable_reads, 5_000),
+        (reached.read_only_sessions, 50),
+        (reached.upgrades, 50),
+        (reached.abandoned, 30),
+        (judged.local_writes, 3_000),
+        (judged.answered_outside, 200),
+        (judged.commits, 20_000),
+        (judged.events.into_iter().min().unwrap_or(0), 300),
+        (judged.missed_events, 300),
+        (judged.expired, 100),
+        (judged.unknown_done, 100),
+    ] {
+        assert!(count >= least, "{count}, expected at least {least}: {reached}");
+    }
+}
+
+/// Runs the ensemble of a seed without faults, and with long timeouts, so that no session expires
+/// while its client waits between two requests.
+fn calm(seed: u64) -> Report {
+    let mut options = members(seed);
+    (options.duration, options.tick) = (Duration::from_secs(3), Duration::from_secs(1));
+    if let Some(ensemble) = &mut options.ensemble {
+        (ensemble.strikes, ensemble.core_only) = (Vec::new(), false);
+    }
+    run(seed, options)
+}
+
+#[test]
+fn an_ensemble_without_faults_elects_once_and_loses_nobody() {
+    for seed in 0..10 {
+        let report = calm(seed);
+        assert_eq!(report.ending, Ending::Converged, "{report}");
+        assert_eq!(report.reached.epochs, 1, "{report}");
+        let Reached { abandoned, judged, .. } = &report.reached;
+        assert!(judged.expired <= *abandoned, "{report}");
+        assert!(judged.unknown_done == 0 || *abandoned > 0, "{report}");
+    }
+}
+
+#[test]
+fn a_run_does_not_depend_on_whether_it_is_shown() {
+    for seed in [1, 8] {
+        let [first, second] = [0, 100].map(|lines| sim::run_keeping(seed, members(seed), lines));
+        assert_eq!((first.hash, first.at), (second.hash, second.at), "seed {seed}");
+        assert_eq!((first.lines.len(), second.lines.len()), (0, 100));
+    }
+}
+
+/// A planned fault stays the same if others are left out.
+#[test]
+fn planned_faults_can_be_taken_away_one_by_one() {
+    let options: Options = members(5);
+    let all = options.strikes().len();
+    assert!(all > 3, "{options}");
+    let one = options.with_strikes(&[all - 1]);
+    assert_eq!(one.strikes(), &options.strikes()[all - 1..]);
+    assert_eq!(run(5, one).ending, Ending::Converged);
+}
+
+#[test]
+fn ensembles_over_paxos_converge_and_reach_what_matters() {
+    let campaign = Campaign { from: 0, seeds: 60, threads: 2, twice: 20, failures_max: 1 };
+    let (reached, failed) = campaign.run(|seed| run(seed, members_over(EngineKind::Paxos, seed)));
+    assert!(failed.is_empty(), "{}", failed[0]);
+    let judged = &reached.judged;
+    for (count, least) in [
+        (reached.leaders, 150),
+        (reached.snaps, 100),
+        (reached.renewals, 300),
+        (reached.snapshots, 300),
+        (reached.disk_failures, 20),
+        (judged.commits, 10_000),
+        (judged.reconfigured, 10),
+    ] {
+        assert!(count >= least, "{count} of {least}: {reached}");
+    }
+}
+
+#[test]
+fn ensembles_over_totem_converge_and_reach_what_matters() {
+    let campaign = Campaign { from: 0, seeds: 60, threads: 2, twice: 20, failures_max: 1 };
+    let (reached, failed) = campaign.run(|seed| run(seed, members_over(EngineKind::Totem, seed)));
+    assert!(failed.is_empty(), "{}", failed[0]);
+    let judged = &reached.judged;
+    for (count, least) in [
+        (reached.datagrams, 10_000),
+        (reached.leaders, 150),
+        (reached.renewals, 200),
+        (reached.snapshots, 300),
+        (reached.disk_failures, 20),
+        (judged.commits, 10_000),
+        (judged.reconfigured, 10),
+    ] {
+        assert!(count >= least, "{count} of {least}: {reached}");
+    }
+}

@@ -1,0 +1,159 @@
+//! A third engine under the whole service: one fixed sequencer, which is not in the product's table
+//! of engines.
+//!
+//! It is the engine that also tests the checkers of bare engines (`fixed`), together with what a
+//! member needs beyond the contract of engines. So it shows what a new engine has to bring, and
+//! that no other code has to know it.
+
+use crate::fixed::{Flaw, Member};
+use base::{Machine, NodeId, Time, Zxid};
+use broadcast::{Input, Order, Output, Store, View};
+use node::{Beginning, EngineConfig, MemberEngine, PeerState, RecoverError, StartEngine, Status};
+use protocol_sim::engines::{Durable, Setup};
+use sim::OtherEngine;
+use std::sync::Arc;
+use trace::{Ensemble, Event};
+use wire::quorum::Membership;
+
+pub(super) const SEQUENCER: OtherEngine =
+    OtherEngine { name: "sequencer", store: Store::TxnLog, order: Order::Transactions, config };
+
+fn config(me: NodeId, members: &Membership) -> EngineConfig {
+    EngineConfig::Other(Arc::new(Config { me, members: members.clone() }))
+}
+
+/// The configuration of a member. The first voter is the sequencer.
+#[derive(Debug)]
+struct Config {
+    me: NodeId,
+    members: Membership,
+}
+
+impl StartEngine for Config {
+    fn start(&self, beginning: Beginning<'_>) -> Result<Box<dyn MemberEngine>, RecoverError> {
+        let nodes = |ids: &mut dyn Iterator<Item = i64>| -> Vec<NodeId> {
+            ids.map(|id| NodeId(id.cast_unsigned())).collect()
+        };
+        let setup = Setup {
+            voters: nodes(&mut self.members.voters()),
+            observers: nodes(&mut self.members.observers()),
+            groups: Vec::new(),
+            spares: Vec::new(),
+            changes: false,
+        };
+        let Beginning { tree, current_epoch, recent, now, out, .. } = beginning;
+        let durable = Durable {
+            last_change: None,
+            entries: recent,
+            registers: [("currentEpoch", current_epoch)].into(),
+            snapshot: Some((tree.last_zxid(), Default::default())),
+            texts: Default::default(),
+            slots: Vec::new(),
+            bases: Vec::new(),
+            lost: false,
+            listed: None,
+        };
+        let member = Member::recover(&setup, self.me, &durable, Flaw::None, now, out);
+        let (members, leader) = (self.members.clone(), setup.voters[0]);
+        let mut sequencer = Sequencer {
+            member,
+            me: self.me,
+            leader,
+            members,
+            view: View::WithoutQuorum,
+            last: Zxid::ZERO,
+        };
+        sequencer.look(0, out);
+        Ok(Box::new(sequencer))
+    }
+}
+
+/// The engine, and the last view and entry that it has given to the service.
+#[derive(Debug)]
+struct Sequencer {
+    member: Member,
+    me: NodeId,
+    leader: NodeId,
+    members: Membership,
+    view: View,
+    last: Zxid,
+}
+
+impl Sequencer {
+    /// Reads the outputs from index `from` on, and adds an event when a new period begins.
+    fn look(&mut self, from: usize, out: &mut Vec<Output>) {
+        for output in &out[from..] {
+            if let Output::Deliver { at, .. } = output {
+                self.last = *at;
+            }
+            if let Output::View(view) = output {
+                self.view = *view;
+            }
+        }
+        let begins = |output: &Output| matches!(output, Output::View(View::Primary { .. }));
+        if let (Some(at), View::Primary { last }) = (out[from..].iter().position(begins), self.view)
+        {
+            let epoch = i64::from(last.epoch());
+            let begun = Ensemble::Established { epoch, supporters: Vec::new() };
+            out.insert(from + at, Output::Trace(Event::Ensemble(begun)));
+        }
+    }
+}
+
+impl Machine for Sequencer {
+    type Input = Input;
+    type Output = Output;
+
+    fn handle(&mut self, now: Time, input: Input, out: &mut Vec<Output>) {
+        let from = out.len();
+        self.member.handle(now, input, out);
+        self.look(from, out);
+    }
+
+    fn deadline(&self) -> Option<Time> {
+        self.member.deadline()
+    }
+}
+
+impl MemberEngine for Sequencer {
+    fn configuration(&self) -> Option<&Membership> {
+        Some(&self.members)
+    }
+
+    fn is_looking(&self) -> bool {
+        self.view == View::WithoutQuorum
+    }
+
+    fn committed(&self) -> Option<Zxid> {
+        Some(self.last)
+    }
+
+    fn status(&self) -> Option<Status> {
+        let serving = matches!(self.view, View::Primary { .. } | View::Replica { .. });
+        let role = match self.view {
+            View::Primary { .. } => PeerState::Leading,
+            View::Replica { .. } if self.members.is_voter(self.me.0.cast_signed()) => {
+                PeerState::Following
+            }
+            View::Replica { .. } => PeerState::Observing,
+            View::WithoutQuorum => PeerState::Looking,
+            View::Silent => PeerState::Silent,
+        };
+        let leader = serving.then_some(self.leader);
+        Some(Status {
+            role,
+            leader,
+            master: leader,
+            serves_observers: false,
+            serving,
+            synchronizing: false,
+            method: None,
+            committed: self.last,
+            followers: Vec::new(),
+            observers: Vec::new(),
+            learners: 0,
+            pending_syncs: 0,
+            configuration: self.members.clone(),
+        })
+    }
+}

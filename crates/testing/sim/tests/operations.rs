@@ -1,0 +1,147 @@
+//! Ensembles whose only fault is an action of the operator. In the other runs the remaining
+//! faults often hide what these would show.
+
+use base::{NodeId, Rng, Time};
+use broadcast::EngineKind;
+use sim::{Ending, Engine, Fault, Options, Reached, members_over, run};
+use sim_kit::Campaign;
+use sim_kit::strikes::Strike;
+use std::time::Duration;
+
+/// The options of a seed, changed by `change`, with only this fault, so many times.
+fn with_strikes(
+    engine: EngineKind,
+    seed: u64,
+    (fault, times): (Fault, u64),
+    change: impl Fn(&mut Options),
+) -> Options {
+    let mut options = members_over(engine, seed);
+    change(&mut options);
+    let step = options.duration / (2 * times as u32 + 2);
+    if let Some(ensemble) = &mut options.ensemble {
+        let strike = |n| Strike { at: Time::ZERO + step * n as u32, fault, seed: seed * 16 + n };
+        ensemble.strikes = (1..=times).map(strike).collect();
+        (ensemble.reconfig, ensemble.core_only) = (false, false);
+        ensemble.joiners.clear();
+    }
+    options
+}
+
+fn with_only(
+    (engine, seeds): (EngineKind, u64),
+    fault: Fault,
+    times: u64,
+    change: impl Fn(&mut Options) + Sync,
+) -> Reached {
+    let campaign = Campaign { from: 0, seeds, threads: 2, twice: 10, failures_max: 1 };
+    let (reached, failed) =
+        campaign.run(|seed| run(seed, with_strikes(engine, seed, (fault, times), &change)));
+    assert!(failed.is_empty(), "{}", failed[0]);
+    reached
+}
+
+#[test]
+fn settings_change_without_changing_the_past() {
+    let reached = with_only((EngineKind::Totem, 24), Fault::ChangeSetting, 3, |_| {});
+    assert!(reached.settings_changed >= 50, "{reached}");
+}
+
+#[test]
+fn every_engine_follows_edited_server_lines() {
+    for engine in [EngineKind::Zab, EngineKind::Raft, EngineKind::Paxos, EngineKind::Totem] {
+        let reached = with_only((engine, 12), Fault::EditMembers, 4, |options| {
+            // An edit is left out while the last one is rolling out, or if it draws a spare.
+            (options.duration, options.think) = (options.duration * 3, options.think * 6);
+            if let Some(ensemble) = &mut options.ensemble {
+                let first = ensemble.setup.members().len() as u64 + 1;
+                ensemble.setup.spares = vec![NodeId(first), NodeId(first + 1)];
+            }
+        });
+        assert!(reached.faults[&Fault::EditMembers] >= 12, "{engine:?}: {reached}");
+    }
+}
+
+#[test]
+fn a_follower_whose_tree_differs_stops_serving_and_resynchronizes() {
+    let reached = with_only((EngineKind::Zab, 12), Fault::Diverge, 2, |_| {});
+    assert!(reached.replaced_disks >= 8, "{reached}");
+    assert_eq!(reached.replaced_disks, reached.faults[&Fault::Diverge]);
+}
+
+#[test]
+fn a_preferred_voter_that_cannot_dial_causes_no_elections() {
+    let plan = |seed| (seed, with_strikes(EngineKind::Paxos, seed, (Fault::OneWayDial, 1), |_| {}));
+    // Of three voters, it and the leader would be a quorum.
+    let is_large =
+        |options: &Options| options.ensemble.as_ref().is_some_and(|it| it.setup.voters.len() > 3);
+    let large = (24..).map(plan).filter(|(_, options)| is_large(options)).take(12);
+    for (seed, mut options) in (0..24).map(plan).chain(large) {
+        let Some(ensemble) = &mut options.ensemble else { panic!("{options}") };
+        // The first draw of a fault chooses its victim.
+        let victim = Rng::new(ensemble.strikes[0].seed).below(ensemble.everyone().len() as u64);
+        ensemble.preferred = Some(NodeId(victim + 1));
+        let report = run(seed, options);
+        assert_eq!(report.ending, Ending::Converged, "{report}");
+        // The first leader, the preferred voter, another one meanwhile, and the preferred one again.
+        // A hand-over may also fail once at each end of the fault, while reports of who reaches whom
+        // are out of date.
+        assert!(report.reached.leaders <= 6, "{report}");
+    }
+}
+
+#[test]
+fn a_member_that_is_cut_off_is_not_synced() {
+    for engine in [EngineKind::Zab, EngineKind::Raft, EngineKind::Paxos, EngineKind::Totem] {
+        for seed in 0..8 {
+            let mut options = with_strikes(engine, seed, (Fault::Isolate, 0), |_| {});
+            // The faults end only for a quorum. The check needs the others to stay away for long.
+            (options.duration, options.think) = (options.duration * 6, options.think * 6);
+            options.ensemble.iter_mut().for_each(|ensemble| ensemble.core_only = true);
+            let report = run(seed, options);
+            assert_eq!(report.ending, Ending::Converged, "{report}");
+        }
+    }
+}
+
+#[test]
+fn sessions_live_while_the_ring_works_and_one_link_is_blocked() {
+    let campaign = Campaign { from: 0, seeds: 40, threads: 2, twice: 0, failures_max: 1 };
+    let (_, failed) = campaign.run(|seed| {
+        let mut options = sim::recipes(seed, EngineKind::Totem, Some("locks"));
+        let step = options.duration / 12;
+        if let Some(ensemble) = &mut options.ensemble {
+            let fault = Fault::OneLink;
+            let strike =
+                |n| Strike { at: Time::ZERO + step * n as u32, fault, seed: seed * 16 + n };
+            ensemble.strikes = (1..12).map(strike).collect();
+        }
+        run(seed, options)
+    });
+    assert!(failed.is_empty(), "{}", failed[0]);
+}
+
+#[test]
+fn skewed_clocks_expire_no_node_early() {
+    let reached =
+        with_only((EngineKind::Totem, 24), Fault::ClockSkew, 4, |options| options.ttl_nodes = true);
+    assert!(reached.judged.reaped >= 20, "{reached}");
+}
+
+#[test]
+fn a_member_that_cannot_dial_keeps_its_sessions_and_catches_up() {
+    let reached = with_only((EngineKind::Totem, 24), Fault::OneWayDial, 1, |_| {});
+    assert!(reached.faults[&Fault::OneWayDial] >= 12, "{reached}");
+}
+
+#[test]
+fn a_slow_member_leaves_the_ring_and_returns() {
+    let reached = with_only((EngineKind::Totem, 8), Fault::SlowMember, 1, |options| {
+        (options.duration, options.think) = (Duration::from_secs(30), Duration::from_millis(400));
+        options.tick = Duration::from_secs(1); // sessions must outlast the time between requests
+        if let Some(Engine::Totem(limits)) = options.ensemble.as_mut().map(|e| &mut e.engine) {
+            limits.election_timeout = Duration::from_millis(300);
+            limits.heartbeat = limits.heartbeat.min(limits.election_timeout / 4);
+        }
+    });
+    assert!(reached.withdrawals >= 4, "{reached}");
+}

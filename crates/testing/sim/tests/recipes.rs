@@ -1,0 +1,70 @@
+//! Tests of clients that run recipes.
+
+use broadcast::EngineKind;
+use sim::{Fault, Reached, recipes, run};
+use sim_kit::Campaign;
+
+fn seeds(from: u64, seeds: u64, engine: EngineKind, recipe: &str) -> Reached {
+    let campaign = Campaign { from, seeds, threads: 2, twice: 20, failures_max: 1 };
+    let options = |seed| recipes(seed, engine, Some(recipe));
+    let (reached, failed) = campaign.run(|seed| run(seed, options(seed)));
+    assert!(failed.is_empty(), "{}", failed[0]);
+    reached
+}
+
+/// Everything that a program counts must happen this often.
+fn assert_marks(reached: &Reached, marks: &[(&str, u64)]) {
+    for (mark, least) in marks {
+        let count = reached.marks.get(mark).copied().unwrap_or(0);
+        assert!(count >= *least, "{mark}: {count}, expected at least {least}: {reached}");
+    }
+}
+
+#[test]
+fn locks_are_held_by_one_and_nobody_waits_for_ever() {
+    let reached = seeds(0, 80, EngineKind::Zab, "locks");
+    for fault in Fault::OF_APPS {
+        let is_met = reached.faults.get(&fault).is_some_and(|times| *times >= 20);
+        assert!(is_met, "{fault:?} hardly happened: {reached}");
+    }
+    assert_marks(
+        &reached,
+        &[
+            ("held", 800),
+            ("lost in doubt", 20),
+            ("lost for certain", 5),
+            ("failed", 20),
+            ("guarded writes", 1000),
+            ("guarded writes refused", 5),
+        ],
+    );
+}
+
+#[test]
+fn locks_hold_over_raft() {
+    seeds(0, 30, EngineKind::Raft, "locks");
+}
+
+#[test]
+fn locks_hold_over_paxos() {
+    seeds(0, 15, EngineKind::Paxos, "locks");
+}
+
+#[test]
+fn there_are_never_too_many_leases() {
+    let reached = seeds(0, 30, EngineKind::Zab, "semaphores");
+    assert_marks(&reached, &[("held", 200), ("lost", 10), ("waiting", 200)]);
+}
+
+#[test]
+fn copies_are_never_older_than_before_and_end_as_the_tree() {
+    let reached = seeds(0, 30, EngineKind::Zab, "caches");
+    assert_marks(&reached, &[("copied", 200), ("followed", 5000), ("caught up", 50)]);
+}
+
+#[test]
+fn tasks_have_one_owner_and_members_find_each_other() {
+    let reached = seeds(0, 100, EngineKind::Zab, "tasks");
+    let marks = [("task begun", 1000), ("waiting", 100), ("lost", 200), ("seen by all", 200)];
+    assert_marks(&reached, &marks);
+}

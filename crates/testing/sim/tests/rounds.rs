@@ -1,0 +1,34 @@
+//! Tests of barriers, queues, counters and decisions, whose clients go round and round.
+
+use broadcast::EngineKind;
+use sim::{recipes, run};
+use sim_kit::Campaign;
+
+/// Runs so many seeds, and returns how often something happened.
+fn mark(recipe: &str, seeds: u64, mark: &str) -> u64 {
+    let campaign = Campaign { from: 0, seeds, threads: 2, twice: 20, failures_max: 1 };
+    let options = |seed| recipes(seed, EngineKind::Zab, Some(recipe));
+    let (reached, failed) = campaign.run(|seed| run(seed, options(seed)));
+    assert!(failed.is_empty(), "{}", failed[0]);
+    reached.marks.get(mark).copied().unwrap_or(0)
+}
+
+#[test]
+fn members_pass_a_barrier_together() {
+    assert!(mark("barriers", 60, "held") > 1000);
+}
+
+#[test]
+fn items_are_confirmed_once_and_none_is_lost() {
+    assert!(mark("queues", 60, "confirmed") > 1000);
+}
+
+#[test]
+fn increments_count_once() {
+    assert!(mark("counters", 40, "done") > 4000);
+}
+
+#[test]
+fn a_value_is_decided_once() {
+    assert!(mark("decisions", 40, "second") > 2000);
+}

@@ -1,0 +1,381 @@
+//! Real database servers, each with a folder of its own. They listen on a socket in this folder alone,
+//! and end with their [`Server`], or with this process if that is killed.
+
+mod bouncer;
+mod standby;
+
+pub use bouncer::Bouncer;
+
+use anyhow::{Context, Result, ensure};
+use rustix::process::{Pid, Signal, geteuid, kill_process};
+use std::fs;
+use std::os::unix::fs::{PermissionsExt, chown};
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::time::{Duration, Instant};
+use tempfile::TempDir;
+
+/// Which software.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kind {
+    /// The newest release that is installed.
+    Postgres,
+    /// As Debian has it.
+    MariaDb,
+    /// From `.ci/install --full`.
+    MySql,
+}
+
+/// A database server of its own.
+#[derive(Debug)]
+pub struct Server {
+    kind: Kind,
+    directory: TempDir,
+    /// `None` between [`Server::kill`] and [`Server::start_again`].
+    process: Option<Child>,
+    settings: Vec<String>,
+    /// PostgreSQL's names its socket, too.
+    port: u16,
+}
+
+impl Server {
+    /// Starts an empty server, with settings as on its command line. Its disk need not be safe: it does
+    /// not sync, unless the settings say so.
+    ///
+    /// # Errors
+    /// If it is not installed, or does not answer in time.
+    pub fn start(kind: Kind, settings: &[&str]) -> Result<Server> {
+        let mut server = Server::new(kind, settings)?;
+        server.start_again()?;
+        Ok(server)
+    }
+
+    /// Makes an empty server that does not run yet.
+    ///
+    /// # Errors
+    /// If it is not installed.
+    pub fn new(kind: Kind, settings: &[&str]) -> Result<Server> {
+        let (template, directory) = (template(kind)?, directory()?);
+        let copy = Command::new("cp")
+            .args(["-a", "--reflink=auto"])
+            .arg(&template)
+            .arg(directory.path().join("data"))
+            .status()?;
+        ensure!(copy.success(), "cp: {copy}");
+        let settings = settings.iter().map(|setting| (*setting).to_owned()).collect();
+        Ok(Server { kind, directory, process: None, settings, port: POSTGRES_PORT })
+    }
+
+    /// Has it listen at this port of loopback, too, from its next start on.
+    pub fn listen_at(&mut self, port: u16) {
+        self.port = port;
+        let settings = match self.kind {
+            Kind::Postgres => vec![
+                "-c".to_owned(),
+                "listen_addresses=127.0.0.1".to_owned(),
+                "-c".to_owned(),
+                format!("port={port}"),
+            ],
+            Kind::MariaDb | Kind::MySql => vec![
+                "--skip-networking=0".to_owned(),
+                "--bind-address=127.0.0.1".to_owned(),
+                format!("--port={port}"),
+            ],
+        };
+        self.settings.extend(settings);
+    }
+
+    /// Puts a file into its folder, which nobody else can read. Settings find it by its name, and
+    /// MariaDB's by its path.
+    ///
+    /// # Errors
+    /// If the disk fails.
+    pub fn put(&self, name: &str, text: &str) -> Result<PathBuf> {
+        let path = self.data().join(name);
+        fs::write(&path, text)?;
+        fs::set_permissions(&path, fs::Permissions::from_mode(0o600))?;
+        if let (Kind::Postgres, Some((user, group))) = (self.kind, postgres_user()?) {
+            chown(&path, Some(user), Some(group))?;
+        }
+        Ok(path)
+    }
+
+    /// Starts it again with its data.
+    ///
+    /// # Errors
+    /// If it does not answer in time.
+    pub fn start_again(&mut self) -> Result<()> {
+        let (data, socket) = (self.data(), self.socket());
+        let mut command = match self.kind {
+            Kind::Postgres => {
+                // The lock of one that was killed names a process that may exist again.
+                let _ = fs::remove_file(data.join("postmaster.pid"));
+                let mut command = as_its_user(&postgres_programs()?.join("postgres"));
+                command.args([
+                    "-F",
+                    "-c",
+                    "listen_addresses=",
+                    "-c",
+                    "max_prepared_transactions=200",
+                ]);
+                command
+                    .args(["-c", "max_connections=400"])
+                    .arg("-k")
+                    .arg(&data)
+                    .arg("-D")
+                    .arg(&data);
+                command
+            }
+            Kind::MariaDb | Kind::MySql => {
+                let mut command = as_its_user(&mysqld(self.kind)?);
+                command.arg("--no-defaults").args(MARIADB_SETTINGS);
+                if geteuid().is_root() {
+                    command.arg("--user=root");
+                }
+                command.arg(format!("--datadir={}", data.display()));
+                command.arg(format!("--socket={}", socket.display()));
+                command
+            }
+        };
+        let log = fs::File::create(self.directory.path().join("log"))?;
+        let command = command.args(&self.settings).stdout(Stdio::null()).stderr(log);
+        self.process = Some(command.spawn().with_context(|| format!("{:?}", self.kind))?);
+        let began = Instant::now();
+        while let Err(error) = self.run("SELECT 1") {
+            let log = || fs::read_to_string(self.directory.path().join("log")).unwrap_or_default();
+            ensure!(began.elapsed() < START_TIME_MAX, "no answer: {error:#}\n{}", log());
+            std::thread::sleep(Duration::from_millis(20));
+        }
+        Ok(())
+    }
+
+    fn data(&self) -> PathBuf {
+        self.directory.path().join("data")
+    }
+
+    /// Where it listens: PostgreSQL in a folder, MariaDB at a file.
+    #[must_use]
+    pub fn socket(&self) -> PathBuf {
+        match self.kind {
+            Kind::Postgres => self.data(),
+            Kind::MariaDb | Kind::MySql => self.data().join("socket"),
+        }
+    }
+
+    /// What a Rust client needs to reach a database of it.
+    #[must_use]
+    pub fn parameters(&self, database: &str) -> String {
+        match self.kind {
+            Kind::Postgres => {
+                let (data, port) = (self.data(), self.port);
+                let place = format!("host={} port={port}", data.display());
+                format!("{place} user={POSTGRES_USER} dbname={database}")
+            }
+            Kind::MariaDb | Kind::MySql => {
+                format!("mysql://root@localhost/{database}?socket={}", self.socket().display())
+            }
+        }
+    }
+
+    /// The command that runs SQL, as a line for a shell, up to the SQL itself.
+    ///
+    /// # Errors
+    /// If the client is not installed.
+    pub fn client(&self) -> Result<String> {
+        Ok(match self.kind {
+            Kind::Postgres => {
+                let program = postgres_programs()?.join("psql");
+                let (program, data) = (program.display(), self.data());
+                let place = format!("-h {} -p {}", data.display(), self.port);
+                format!("{program} -X -A -t -U {POSTGRES_USER} {place} -c")
+            }
+            Kind::MariaDb | Kind::MySql => {
+                let socket = self.socket();
+                format!("mariadb --no-defaults -N -u root -S {} -e", socket.display())
+            }
+        })
+    }
+
+    /// Runs SQL, and returns what it prints.
+    ///
+    /// # Errors
+    /// If the server refuses it.
+    pub fn run(&self, sql: &str) -> Result<String> {
+        let output =
+            Command::new("sh").args(["-c", &format!("{} \"$0\"", self.client()?), sql]).output()?;
+        ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        Ok(String::from_utf8(output.stdout)?.trim().to_owned())
+    }
+
+    /// Kills it. What it has not written is lost.
+    ///
+    /// # Errors
+    /// If it was killed already.
+    pub fn kill(&mut self) -> Result<()> {
+        let mut process = self.process.take().context("it does not run")?;
+        process.kill()?;
+        process.wait()?;
+        Ok(())
+    }
+
+    /// Has it run on these cores only, in the form of `taskset`: a list such as `0,2-3`.
+    ///
+    /// # Errors
+    /// If it does not run, or the machine lacks them.
+    pub fn keep_to(&self, cores: &str) -> Result<()> {
+        let process = self.process.as_ref().context("it does not run")?;
+        keep_to(process.id(), cores)
+    }
+
+    /// Has it stand still, or go on.
+    ///
+    /// # Errors
+    /// If it does not run.
+    pub fn pause(&self, stands_still: bool) -> Result<()> {
+        self.signal(if stands_still { Signal::STOP } else { Signal::CONT })
+    }
+
+    fn signal(&self, signal: Signal) -> Result<()> {
+        let process = self.process.as_ref().context("it does not run")?;
+        let pid = Pid::from_raw(process.id().cast_signed()).context("it has no number")?;
+        Ok(kill_process(pid, signal)?)
+    }
+}
+
+impl Drop for Server {
+    fn drop(&mut self) {
+        // PostgreSQL ends its connections and itself at once.
+        let _ = self.signal(Signal::CONT);
+        let _ = self.signal(if self.kind == Kind::Postgres { Signal::INT } else { Signal::KILL });
+        if let Some(process) = &mut self.process {
+            let _ = process.wait();
+        }
+    }
+}
+
+/// Has a process run on these cores only, with all threads that it has, and all that come.
+///
+/// # Errors
+/// If there is no such process, or the machine lacks them.
+pub fn keep_to(process: u32, cores: &str) -> Result<()> {
+    let output = Command::new("taskset").args(["-acp", cores, &process.to_string()]).output()?;
+    ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    Ok(())
+}
+
+/// An empty data folder, which is made once for each release and user. Making one takes seconds.
+fn template(kind: Kind) -> Result<PathBuf> {
+    let version = match kind {
+        Kind::Postgres => Command::new(postgres_programs()?.join("postgres")).arg("-V").output(),
+        Kind::MariaDb | Kind::MySql => Command::new(mysqld(kind)?).arg("--version").output(),
+    };
+    let version = version.with_context(|| format!("{kind:?} is not installed"))?;
+    let version = String::from_utf8(version.stdout)?;
+    let version: String = version.chars().filter(char::is_ascii_alphanumeric).take(60).collect();
+    let parent = std::env::temp_dir();
+    let place = parent.join(format!("quorate-{version}-{}", geteuid().as_raw()));
+    if place.exists() {
+        return Ok(place);
+    }
+    let made = tempfile::Builder::new().prefix("quorate-new-").tempdir_in(&parent)?;
+    fs::set_permissions(made.path(), fs::Permissions::from_mode(0o755))?;
+    let data = made.path().join("data");
+    fs::create_dir(&data)?;
+    let mut command = match kind {
+        Kind::Postgres => {
+            if let Some((user, group)) = postgres_user()? {
+                chown(&data, Some(user), Some(group))?;
+            }
+            let mut command = as_its_user(&postgres_programs()?.join("initdb"));
+            command
+                .args(["--auth=trust", "--no-sync", "--username", POSTGRES_USER, "-D"])
+                .arg(&data);
+            command
+        }
+        Kind::MariaDb => {
+            let mut command = Command::new("mariadb-install-db");
+            command.args(["--no-defaults", "--auth-root-authentication-method=normal"]);
+            command.args(["--skip-test-db", "--skip-name-resolve", "--innodb-log-file-size=16M"]);
+            command.arg(format!("--datadir={}", data.display()));
+            if geteuid().is_root() {
+                command.arg("--user=root");
+            }
+            command
+        }
+        Kind::MySql => {
+            let mut command = Command::new(mysqld(kind)?);
+            command.args(["--no-defaults", "--initialize-insecure", "--innodb-log-file-size=16M"]);
+            command.arg(format!("--datadir={}", data.display()));
+            if geteuid().is_root() {
+                command.arg("--user=root");
+            }
+            command
+        }
+    };
+    let output = command.output()?;
+    ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    // Another process may have been faster.
+    if let Err(error) = fs::rename(&data, &place) {
+        ensure!(place.exists(), "{}: {error}", place.display());
+    }
+    Ok(place)
+}
+
+fn directory() -> Result<TempDir> {
+    let directory = tempfile::Builder::new().prefix("quorate-db-").tempdir()?;
+    fs::set_permissions(directory.path(), fs::Permissions::from_mode(0o755))?;
+    Ok(directory)
+}
+
+fn mysqld(kind: Kind) -> Result<PathBuf> {
+    Ok(if kind == Kind::MySql { crate::cache()?.join("mysql/bin/mysqld") } else { MARIADB.into() })
+}
+
+/// Where Debian keeps the programs of the newest release.
+fn postgres_programs() -> Result<PathBuf> {
+    let releases = fs::read_dir(POSTGRES).context("PostgreSQL is not installed")?;
+    let releases = releases.flatten().map(|entry| entry.path());
+    let version = |path: &PathBuf| {
+        path.file_name().and_then(|name| name.to_str()?.parse::<u32>().ok()).unwrap_or_default()
+    };
+    Ok(releases.max_by_key(version).context(POSTGRES)?.join("bin"))
+}
+
+/// The user and group that Debian has made for it, if this process is root: PostgreSQL refuses that.
+fn postgres_user() -> Result<Option<(u32, u32)>> {
+    if !geteuid().is_root() {
+        return Ok(None);
+    }
+    let id = |flag| -> Result<u32> {
+        let output = Command::new("id").args([flag, POSTGRES_USER]).output()?;
+        Ok(String::from_utf8(output.stdout)?.trim().parse()?)
+    };
+    Ok(Some((id("-u")?, id("-g")?)))
+}
+
+/// A server that ends with this process.
+fn as_its_user(program: &Path) -> Command {
+    let mut command = Command::new("setpriv");
+    command.args(["--pdeathsig", "KILL"]);
+    if geteuid().is_root() && (program.starts_with(POSTGRES) || program.ends_with("pgbouncer")) {
+        command.args(["--reuid", POSTGRES_USER, "--regid", POSTGRES_USER, "--init-groups"]);
+    }
+    command.arg(program);
+    command
+}
+
+const POSTGRES: &str = "/usr/lib/postgresql";
+const POSTGRES_PORT: u16 = 5432;
+const POSTGRES_USER: &str = "postgres";
+const MARIADB: &str = "/usr/sbin/mariadbd";
+const MARIADB_SETTINGS: [&str; 7] = [
+    "--skip-networking",
+    "--loose-mysqlx=0",
+    "--innodb-log-file-size=16M",
+    "--innodb-buffer-pool-size=64M",
+    "--innodb-flush-method=nosync",
+    "--performance-schema=0",
+    "--max-connections=400",
+];
+/// How long one may take to start on a busy machine.
+const START_TIME_MAX: Duration = Duration::from_secs(60);

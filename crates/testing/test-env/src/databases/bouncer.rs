@@ -1,0 +1,51 @@
+//! PgBouncer in transaction mode, in front of a PostgreSQL server.
+
+use crate::databases::{POSTGRES_USER, START_TIME_MAX, Server, as_its_user, directory};
+use anyhow::{Context, Result, ensure};
+use std::fs;
+use std::net::TcpStream;
+use std::process::{Child, Stdio};
+use std::time::{Duration, Instant};
+use tempfile::TempDir;
+
+/// A pooler that ends when it is dropped.
+#[derive(Debug)]
+pub struct Bouncer {
+    process: Child,
+    _directory: TempDir,
+}
+
+impl Bouncer {
+    /// Offers the database `postgres` of a server at a port of loopback.
+    ///
+    /// # Errors
+    /// If it is not installed, or does not listen in time.
+    pub fn start(server: &Server, port: u16) -> Result<Bouncer> {
+        let directory = directory()?;
+        let (program, file) = (directory.path().join("pgbouncer"), directory.path().join("ini"));
+        // It refuses to run as root, and its user cannot enter root's cache.
+        let installed = crate::cache()?.join("pgbouncer/usr/sbin/pgbouncer");
+        fs::copy(installed, &program).context("PgBouncer is not installed")?;
+        let settings = format!(
+            "[databases]\npostgres = host=127.0.0.1 port={} user={POSTGRES_USER}\n[pgbouncer]\n\
+             listen_addr = 127.0.0.1\nlisten_port = {port}\nunix_socket_dir =\nauth_type = any\n\
+             pool_mode = transaction\nserver_round_robin = 1\nserver_login_retry = 1\n",
+            server.port()
+        );
+        fs::write(&file, settings)?;
+        let process = as_its_user(&program).arg(file).stderr(Stdio::null()).spawn()?;
+        let (bouncer, began) = (Bouncer { process, _directory: directory }, Instant::now());
+        while TcpStream::connect(("127.0.0.1", port)).is_err() {
+            ensure!(began.elapsed() < START_TIME_MAX, "PgBouncer does not listen");
+            std::thread::sleep(Duration::from_millis(20));
+        }
+        Ok(bouncer)
+    }
+}
+
+impl Drop for Bouncer {
+    fn drop(&mut self) {
+        let _ = self.process.kill();
+        let _ = self.process.wait();
+    }
+}

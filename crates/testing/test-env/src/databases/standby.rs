@@ -1,0 +1,53 @@
+//! PostgreSQL standbys, and their promotion.
+
+use crate::databases::{Kind, POSTGRES_PORT, POSTGRES_USER, Server, as_its_user, directory};
+use crate::databases::{postgres_programs, postgres_user};
+use anyhow::{Result, ensure};
+use std::os::unix::fs::chown;
+
+impl Server {
+    /// Starts a standby of this PostgreSQL server, with these settings, at a port of loopback.
+    ///
+    /// # Errors
+    /// If the copy fails, or does not start.
+    pub fn standby(&self, port: u16, settings: &[&str]) -> Result<Server> {
+        let directory = directory()?;
+        if let Some((user, group)) = postgres_user()? {
+            chown(directory.path(), Some(user), Some(group))?;
+        }
+        let settings = settings.iter().map(|setting| (*setting).to_owned()).collect();
+        let mut standby = Server {
+            kind: Kind::Postgres,
+            directory,
+            process: None,
+            settings,
+            port: POSTGRES_PORT,
+        };
+        let output = as_its_user(&postgres_programs()?.join("pg_basebackup"))
+            .args(["--write-recovery-conf", "--no-sync", "--checkpoint=fast", "-U", POSTGRES_USER])
+            .args(["-p", &self.port.to_string(), "-h"])
+            .arg(self.data())
+            .arg("-D")
+            .arg(standby.data())
+            .output()?;
+        ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        standby.listen_at(port);
+        standby.start_again()?;
+        Ok(standby)
+    }
+
+    /// Makes this standby a primary.
+    ///
+    /// # Errors
+    /// If it is none.
+    pub fn promote(&self) -> Result<()> {
+        ensure!(self.run("SELECT pg_promote()")? == "t", "the promotion did not end");
+        Ok(())
+    }
+
+    /// The port of loopback from [`Server::listen_at`].
+    #[must_use]
+    pub fn port(&self) -> u16 {
+        self.port
+    }
+}

@@ -1,0 +1,51 @@
+//! Finds the programs that tests start: the `quorate` binary, ZooKeeper, and what `.ci/install` has
+//! installed.
+
+pub mod databases;
+use anyhow::{Context, Result, ensure};
+use std::env;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+/// The root of the checkout.
+#[must_use]
+pub fn repository() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../..")
+}
+
+/// The directory into which `.ci/install` puts what no package manager of the system owns.
+///
+/// # Errors
+/// If neither `QUORATE_CACHE` nor `HOME` is set.
+pub fn cache() -> Result<PathBuf> {
+    let home = || Some(Path::new(&env::var_os("HOME")?).join(".cache/quorate"));
+    env::var_os("QUORATE_CACHE").map(PathBuf::from).or_else(home).context("HOME is not set")
+}
+
+/// The binary that `QUORATE_BIN` names, or else the one built with the same profile as the caller.
+///
+/// # Errors
+/// If it has not been built.
+pub fn quorate() -> Result<PathBuf> {
+    if let Some(path) = env::var_os("QUORATE_BIN") {
+        return Ok(PathBuf::from(path));
+    }
+    let caller = env::current_exe()?;
+    // Cargo puts programs into the profile's directory, and tests into `deps` below it.
+    let profile = caller.ancestors().skip(1).find(|directory| !directory.ends_with("deps"));
+    let path = profile.context("the caller is in no directory")?.join("quorate");
+    ensure!(
+        path.exists(),
+        "{} does not exist: run `cargo build` with the same profile first, or set QUORATE_BIN",
+        path.display()
+    );
+    Ok(path)
+}
+
+/// The command that runs ZooKeeper `3.8` or `3.9`. The caller adds the path of a `zoo.cfg`.
+#[must_use]
+pub fn zookeeper(release: &str) -> Command {
+    let mut command = Command::new(repository().join("interop/zookeeper/reference"));
+    command.arg(release);
+    command
+}

@@ -1,0 +1,300 @@
+//! The steps of the gate and of the full tier. Those that fail fastest come first.
+//!
+//! The compiler takes most of the time, so the gate generates code once, for `cargo test`. Servers,
+//! clients and simulators run from that build, with its assertions and overflow checks. A step that
+//! needs another profile or other features belongs to the full tier. Commands name the whole
+//! workspace: for a single package cargo chooses other features, and builds its dependencies again.
+
+use crate::{mutants, tree};
+use anyhow::Result;
+use std::ops::Range;
+use std::path::PathBuf;
+
+/// One check.
+pub(super) struct Step {
+    pub(super) name: String,
+    /// What the shell runs.
+    pub(super) line: String,
+    pub(super) tier: Tier,
+    /// The build that `QUORATE_BIN` names, if the step runs the binary.
+    pub(super) binary: Option<Binary>,
+    /// Adjacent steps of the same group run at the same time.
+    pub(super) group: Option<Group>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Tier {
+    /// Runs for every change.
+    Gate,
+    /// Runs with `--full`, after the gate.
+    Full,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Binary {
+    Test,
+    Release,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Group {
+    /// Clients and tools of other projects. They mostly wait: for processes to start, for sessions
+    /// to expire, and for servers to return.
+    Clients,
+    /// Runs of kazoo's tests, which mostly wait too. Some allow 200 ms for several writes, and miss
+    /// that while JVMs start.
+    Kazoo,
+}
+
+impl Step {
+    /// Whether the step has this name. A `*` at its end stands for any text.
+    pub(super) fn matches(&self, name: &str) -> bool {
+        name.strip_suffix('*').map_or(self.name == name, |start| self.name.starts_with(start))
+    }
+
+    fn on(self, binary: Binary) -> Step {
+        Step { binary: Some(binary), ..self }
+    }
+
+    fn within(self, group: Group) -> Step {
+        Step { group: Some(group), ..self }
+    }
+}
+
+impl Binary {
+    pub(super) fn build(self) -> Step {
+        match self {
+            Binary::Test => step("build", format!("{TESTS} --no-run --quiet")),
+            Binary::Release => step("build-release", "cargo build --release --locked --quiet"),
+        }
+    }
+
+    pub(super) fn path(self) -> PathBuf {
+        tree::target().join(match self {
+            Binary::Test => "debug/quorate",
+            Binary::Release => "release/quorate",
+        })
+    }
+}
+
+pub(super) fn install(tier: Tier) -> Step {
+    step("install", if tier == Tier::Full { ".ci/install --full" } else { ".ci/install" })
+}
+
+/// All steps. `commit` is a number that differs between commits, and chooses seeds.
+pub(super) fn all(commit: u64) -> Result<Vec<Step>> {
+    let full = full(commit)?.into_iter().map(|step| Step { tier: Tier::Full, ..step });
+    Ok(gate(commit).into_iter().chain(full).collect())
+}
+
+fn gate(commit: u64) -> Vec<Step> {
+    let mut steps = vec![
+        step("fmt", "cargo fmt --all --check"),
+        step("tidy", "cargo xtask tidy"),
+        step("scripts", ".ci/scripts"),
+        step("clippy", "cargo clippy --workspace --all-targets --quiet -- -D warnings"),
+        step("tests", TESTS).on(Binary::Test),
+        step("peers", "cargo xtask ignored gate").on(Binary::Test),
+    ];
+    let samples = SIMULATIONS.iter().map(|it| it.step("", it.sample(commit)));
+    steps.extend(samples);
+    steps.extend([
+        step("explore", "\"$QUORATE_BIN\" sim explore").on(Binary::Test),
+        step("explore-raft", "\"$QUORATE_BIN\" sim explore --engine raft").on(Binary::Test),
+        step("explore-paxos", "\"$QUORATE_BIN\" sim explore --engine paxos").on(Binary::Test),
+        step("readers", "cargo xtask readers").on(Binary::Test),
+    ]);
+    steps.extend(clients().map(|step| step.on(Binary::Test).within(Group::Clients)));
+    steps.extend(kazoo().map(|step| step.on(Binary::Test).within(Group::Kazoo)));
+    steps
+}
+
+fn full(commit: u64) -> Result<Vec<Step>> {
+    let docs = "cargo doc --quiet --workspace --no-deps --document-private-items";
+    let mut steps = vec![
+        step("docs", format!("RUSTDOCFLAGS='-D warnings' {docs}")),
+        step("slow", "cargo xtask ignored slow").on(Binary::Test),
+        step("upgrade", ".ci/previous-release && cargo xtask ignored upgrade").on(Binary::Test),
+        step("zookeeper-3.9", "cargo xtask ignored zookeeper-3.9").on(Binary::Test),
+        step("helm", "interop/deployment/helm \"$QUORATE_BIN\"").on(Binary::Test),
+    ];
+    steps.extend(SIMULATIONS.iter().map(|it| it.step("all-", 0..it.seeds)));
+    steps.extend(SIMULATIONS.iter().map(|it| it.step("new-", it.new_seeds(commit))));
+    let properties = "cargo nextest run --workspace --no-fail-fast -E 'kind(lib)'";
+    steps.push(
+        step("new-properties", format!("PROPTEST_RNG_SEED={commit} {properties}")).on(Binary::Test),
+    );
+    steps.extend(release().map(|step| step.on(Binary::Release)));
+    // Building one of the binary's tests builds the binary, and only what the feature changes.
+    let kerberos = format!(
+        "{TESTS} --quiet --features quorate/kerberos --test serve --no-run && interop/kerberos/clients '{} serve {{cfg}}'",
+        Binary::Test.path().display()
+    );
+    steps.extend([
+        // It replaces the release binary by one with symbols, so it follows the steps that run that.
+        step("package", "packaging/test"),
+        step("counts", "cargo xtask counts"),
+        step("installed", "interop/deployment/install"),
+        step("features", ".ci/features"),
+        step("api", ".ci/api"),
+        step("plain-clone", format!(".ci/plain-clone {TESTS}")),
+        step("kerberos", kerberos),
+    ]);
+    let lists = mutants::lists()?.into_keys();
+    let mutants = |of| step(format!("mutants-{of}"), format!("cargo xtask mutants --of {of}"));
+    steps.extend(lists.map(mutants));
+    Ok(steps)
+}
+
+fn release() -> impl Iterator<Item = Step> {
+    let size = format!("wc -c \"$QUORATE_BIN\" && [ $(wc -c <\"$QUORATE_BIN\") -le {BYTES_MAX} ]");
+    let tests =
+        "cargo nextest run --workspace --no-fail-fast -E 'package(e2e) | package(quorate-client)'";
+    let loads = "get-50x1,set-50x1,get-16x32,wrong,get-rate";
+    [
+        step("release-size", size),
+        step("release-tests", tests),
+        step("release-tours", format!("interop/tours/serve {}", serve(""))),
+        step("release-kazoo", format!("interop/kazoo-suite/run --ensemble {}", serve(""))),
+        step("consul", "interop/registry/beside-consul \"$QUORATE_BIN\""),
+        step("sites", "interop/registry/sites \"$QUORATE_BIN\""),
+        step("bench", format!("interop/bench/check --only {loads} {}", serve(""))),
+    ]
+    .into_iter()
+}
+
+/// A simulator and the seeds that it must pass.
+struct Simulation {
+    name: &'static str,
+    command: &'static str,
+    /// How many seeds it must pass. They start at 0, so that none can be left out.
+    seeds: u64,
+}
+
+impl Simulation {
+    /// The part of the seeds that the gate runs for this commit.
+    fn sample(&self, commit: u64) -> Range<u64> {
+        let border = |part| self.seeds * part / PARTS;
+        border(commit % PARTS)..border(commit % PARTS + 1)
+    }
+
+    /// Seeds beyond the fixed ones, which no other commit is likely to get.
+    fn new_seeds(&self, commit: u64) -> Range<u64> {
+        let first = (commit + 1) * self.seeds;
+        first..first + self.seeds / PARTS
+    }
+
+    fn step(&self, prefix: &str, seeds: Range<u64>) -> Step {
+        let range = format!("--from {} --seeds {}", seeds.start, seeds.end - seeds.start);
+        let command = match self.command {
+            SWARM => Binary::Test.path().with_file_name(SWARM).display().to_string(),
+            words => format!("\"$QUORATE_BIN\" sim {words}"),
+        };
+        step(format!("{prefix}{}", self.name), format!("{command} {range}")).on(Binary::Test)
+    }
+}
+
+const SIMULATIONS: [Simulation; 14] = [
+    Simulation { name: "standalone", command: "standalone --quiet", seeds: 400 },
+    Simulation { name: "members", command: "members", seeds: 1000 },
+    Simulation { name: "members-totem", command: "members --engine totem", seeds: 1000 },
+    Simulation { name: "members-raft", command: "members --engine raft", seeds: 200 },
+    Simulation { name: "members-paxos", command: "members --engine paxos", seeds: 300 },
+    Simulation { name: "recipes", command: "recipes", seeds: 600 },
+    Simulation { name: "recipes-raft", command: "recipes --engine raft", seeds: 200 },
+    Simulation { name: "recipes-paxos", command: "recipes --engine paxos", seeds: 150 },
+    Simulation { name: "recipes-totem", command: "recipes --engine totem", seeds: 150 },
+    Simulation { name: "engines", command: "engines", seeds: 1000 },
+    Simulation { name: "engines-raft", command: "engines --engine raft", seeds: 600 },
+    Simulation { name: "engines-paxos", command: "engines --engine paxos", seeds: 400 },
+    Simulation { name: "engines-totem", command: "engines --engine totem", seeds: 400 },
+    Simulation { name: "gossip", command: SWARM, seeds: 1300 },
+];
+
+/// The gossip simulator, which is a program of its own.
+const SWARM: &str = "swarm";
+
+fn clients() -> impl Iterator<Item = Step> {
+    let python = |venv| format!("\"${{QUORATE_CACHE:-$HOME/.cache/quorate}}/{venv}/bin/python\"");
+    let pytest = format!("{} -m pytest -q -p no:cacheprovider", python("kazoo-suite/venv-2.11.0"));
+    [
+        step("tours", format!("interop/tours/serve {}", serve(""))),
+        step("toolkits", "interop/zookeeper/toolkits \"$QUORATE_BIN\""),
+        step("prometheus", "interop/deployment/prometheus \"$QUORATE_BIN\""),
+        step("registry", format!("{} interop/registry/clients \"$QUORATE_BIN\"", python("consul"))),
+        step("bridge", "interop/registry/bridges/find-each-other \"$QUORATE_BIN\""),
+        step("balancers", "interop/registry/balancers \"$QUORATE_BIN\""),
+        step("pytest", format!("PYTHONPATH=python {pytest} python")),
+    ]
+    .into_iter()
+}
+
+fn kazoo() -> impl Iterator<Item = Step> {
+    let ensemble = |name, flags, port| {
+        let line = format!("interop/kazoo-suite/run --ensemble {}", serve(flags));
+        step(name, format!("ZOOKEEPER_PORT_OFFSET={port} {line}"))
+    };
+    [
+        step("kazoo", format!("interop/kazoo-suite/run {}", serve(""))),
+        ensemble("kazoo-ensemble", "", 21000),
+        ensemble("kazoo-raft", "--engine raft ", 22000),
+        ensemble("kazoo-paxos", "--engine paxos ", 24000),
+        ensemble("kazoo-totem", "--engine totem ", 26000),
+    ]
+    .into_iter()
+}
+
+/// The argument by which a script learns how to start a server.
+fn serve(flags: &str) -> String {
+    format!("\"$QUORATE_BIN serve {flags}{{cfg}}\"")
+}
+
+fn step(name: impl Into<String>, line: impl Into<String>) -> Step {
+    Step { name: name.into(), line: line.into(), tier: Tier::Gate, binary: None, group: None }
+}
+
+/// The test command of the README.
+const TESTS: &str = "cargo test --workspace";
+
+/// Into how many samples a range of seeds is divided.
+const PARTS: u64 = 4;
+
+/// The size limit of the release binary.
+const BYTES_MAX: u64 = 35_000_000;
+
+#[cfg(test)]
+mod tests {
+    use super::{PARTS, SIMULATIONS, TESTS};
+    use crate::tree;
+
+    #[test]
+    fn the_samples_together_are_all_seeds() {
+        for simulation in SIMULATIONS {
+            let samples = (0..PARTS).flat_map(|commit| simulation.sample(8 * PARTS + commit));
+            assert!(samples.eq(0..simulation.seeds), "{}", simulation.name);
+        }
+    }
+
+    #[test]
+    fn new_seeds_overlap_no_others() {
+        for simulation in SIMULATIONS {
+            let [first, second] = [0, 1].map(|commit| simulation.new_seeds(commit));
+            assert!(simulation.seeds <= first.start && first.end <= second.start);
+            assert!(!first.is_empty());
+        }
+    }
+
+    /// The runner prints each step's line before it runs it.
+    #[test]
+    fn the_line_of_a_step_names_its_new_seeds() {
+        let steps = super::all(7).unwrap();
+        let step = steps.iter().find(|step| step.name == "new-recipes-paxos").unwrap();
+        assert!(step.line.ends_with("--engine paxos --from 1200 --seeds 37"), "{}", step.line);
+    }
+
+    #[test]
+    fn the_gate_runs_the_test_command_of_the_readme() {
+        let readme = tree::text(&tree::root().join("README.md")).unwrap();
+        assert!(readme.lines().any(|line| line == TESTS));
+    }
+}

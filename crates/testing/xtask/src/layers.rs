@@ -1,0 +1,98 @@
+//! The table of allowed dependencies between the crates of the workspace. A new one needs a
+//! decision.
+
+/// Each crate with the crates of the workspace that it may use, in the order of the layers.
+#[rustfmt::skip]
+pub(crate) const LAYERS: &[(&str, &str)] = &[
+    ("base", ""),
+    ("java-config", ""),
+    ("jute", ""),
+    ("metrics", ""),
+    ("trace", "base"),
+    ("wire", "base jute trace"),
+    ("sasl", ""),
+    ("kerberos", "sasl"),
+    ("keyring", "base"),
+    ("tls", "java-config"),
+    ("broadcast", "base trace"),
+    ("replication", "base trace broadcast"),
+    ("paxos", "base trace broadcast replication"),
+    ("peers", "replication"),
+    ("raft", "base trace broadcast replication"),
+    ("totem", "base trace broadcast replication"),
+    ("zab", "base jute trace wire broadcast"),
+    ("config", "base java-config wire sasl broadcast"),
+    ("four-letter-words", "base metrics"),
+    ("auth", "wire"),
+    ("datagrams", "base keyring"),
+    ("tree", "base jute wire"),
+    ("keeper", "base jute metrics trace wire sasl broadcast auth tree"),
+    ("storage", "base jute wire"),
+    ("node", "base jute metrics trace wire broadcast replication paxos raft totem zab \
+        auth tree keeper storage"),
+    ("server", "base jute metrics trace wire sasl kerberos keyring tls broadcast \
+        replication paxos totem zab config four-letter-words auth datagrams tree \
+        keeper storage node"),
+    ("web", "base tls"),
+    ("admin", "base metrics wire tls config four-letter-words server web"),
+    ("quorate-group", "base keyring totem datagrams"),
+    ("client-core", "base jute wire sasl"),
+    ("quorate-client", "base java-config wire sasl kerberos tls client-core"),
+    ("quorate-test", "config server quorate-client"),
+    ("swim", "base"),
+    ("registry", "base swim"),
+    ("health", "base registry"),
+    ("consul", "base registry health"),
+    ("dns", "base registry"),
+    ("probes", "tls registry health"),
+    ("agent", "base keyring web quorate-client swim registry health consul dns probes"),
+    ("atomic-commit", "base"),
+    ("quorate-tx", "base tls quorate-client atomic-commit"),
+    ("tx-service", "web quorate-client probes quorate-tx"),
+    ("checker", "base trace"),
+    ("counts", "base jute wire broadcast raft totem zab tree keeper storage node"),
+    ("sim-kit", "base broadcast"),
+    ("test-env", ""),
+    ("e2e", "base jute wire broadcast storage quorate-client quorate-tx checker sim-kit test-env"),
+    ("protocol-sim", "base jute wire broadcast replication paxos raft totem zab swim \
+        atomic-commit sim-kit"),
+    ("room", "base trace broadcast"),
+    ("sim", "base jute trace wire broadcast replication paxos raft totem zab auth \
+        tree keeper storage node client-core atomic-commit checker sim-kit \
+        protocol-sim"),
+    ("xtask", "wire config four-letter-words"),
+    ("bench", "base jute wire sasl tls quorate-client"),
+    ("commands", "base jute wire broadcast paxos four-letter-words tree storage node web \
+        quorate-group quorate-client quorate-tx tx-service"),
+    ("quorate", "trace tls config four-letter-words storage server web admin \
+        quorate-client quorate-test agent sim bench commands"),
+];
+
+/// The message if `from` may not use `to`.
+pub(crate) fn complaint(from: &str, to: &str) -> Option<String> {
+    let Some((_, allowed)) = LAYERS.iter().find(|(name, _)| *name == from) else {
+        return Some(format!("crate {from} has no row in the table of layers"));
+    };
+    allowed.split(' ').all(|name| name != to).then(|| format!("crate {from} may not use {to}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{LAYERS, complaint};
+
+    #[test]
+    fn edges_point_up_the_list_only() {
+        for (at, (name, allowed)) in LAYERS.iter().enumerate() {
+            for to in allowed.split_whitespace() {
+                assert!(LAYERS[..at].iter().any(|(above, _)| *above == to), "{name} -> {to}");
+            }
+        }
+    }
+
+    #[test]
+    fn an_edge_that_is_not_listed_is_refused() {
+        assert!(complaint("tree", "wire").is_none());
+        assert!(complaint("tree", "keeper").is_some());
+        assert!(complaint("nobody", "wire").is_some());
+    }
+}

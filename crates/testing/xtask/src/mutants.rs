@@ -1,0 +1,272 @@
+//! Mutants: known bugs that are put into a copy of the tree, one at a time. Each must make a test
+//! fail.
+//!
+//! A `mutants.txt` beside a crate's sources lists them in blocks. `name:` and `file:` come first.
+//! `old:` is a text that the file must have exactly once, and `new:` replaces it; `\n` stands for a
+//! new line in both. `caught by:` says which tests nextest has to run. If there are several such
+//! lines, each must fail.
+//!
+//! The copy is built in a target directory of its own. Cargo does not tell the
+//! two trees apart by their paths, and could otherwise take a mutant for the real code.
+
+use crate::tree;
+use anyhow::{Context, Result, bail, ensure};
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::time::Instant;
+
+#[derive(Debug, Default, PartialEq, Eq)]
+struct Mutant {
+    name: String,
+    file: String,
+    old: String,
+    new: String,
+    caught_by: Vec<String>,
+}
+
+/// Runs all mutants, those that are named, or with `--of CRATE` those that a crate lists.
+pub(crate) fn run(words: &[&str]) -> Result<()> {
+    let mutants = choose(words)?;
+    let (copy, _lock) = copy_tree()?;
+    let mut survivors = Vec::new();
+    for mutant in &mutants {
+        let start = Instant::now();
+        let caught = is_caught(&copy, mutant).with_context(|| mutant.name.clone())?;
+        let verdict = if caught { "caught" } else { "SURVIVED" };
+        println!("mutant {}: {verdict} in {} s", mutant.name, start.elapsed().as_secs());
+        if !caught {
+            survivors.push(mutant.name.as_str());
+        }
+    }
+    println!("{} passed, {} failed", mutants.len() - survivors.len(), survivors.len());
+    if !survivors.is_empty() {
+        bail!("not caught: {}", survivors.join(", "));
+    }
+    Ok(())
+}
+
+fn choose(words: &[&str]) -> Result<Vec<Mutant>> {
+    if let ["--of", name] = words {
+        let list = lists()?.remove(*name).with_context(|| format!("{name} has no mutants.txt"))?;
+        return read(&list);
+    }
+    let mut mutants = all()?;
+    if let Some(unknown) = words.iter().find(|word| mutants.iter().all(|m| m.name != **word)) {
+        bail!("no such mutant: {unknown}");
+    }
+    mutants.retain(|mutant| words.is_empty() || words.contains(&mutant.name.as_str()));
+    Ok(mutants)
+}
+
+/// Each `mutants.txt`, by the name of its crate.
+pub(crate) fn lists() -> Result<BTreeMap<String, PathBuf>> {
+    let lists = tree::files(&tree::root().join("crates"), "mutants.txt")?;
+    let name = |list: &Path| Some(list.parent()?.file_name()?.to_str()?.to_owned());
+    lists.into_iter().map(|list| Ok((name(&list).context("a crate's name")?, list))).collect()
+}
+
+fn read(list: &Path) -> Result<Vec<Mutant>> {
+    parse(&tree::text(list)?).with_context(|| list.display().to_string())
+}
+
+/// All mutants of the project.
+fn all() -> Result<Vec<Mutant>> {
+    let mut mutants = Vec::new();
+    for list in lists()?.values() {
+        mutants.extend(read(list)?);
+    }
+    Ok(mutants)
+}
+
+/// Complains about each mutant that has no place in the code any more. A change of the code can
+/// take it away, and the mutants themselves run only in the full tier.
+pub(crate) fn check(complaints: &mut Vec<String>) -> Result<()> {
+    for mutant in all()? {
+        if let Err(error) = place(&tree::text(Path::new(&mutant.file))?, &mutant) {
+            complaints.push(format!("mutant {}: {error}", mutant.name));
+        }
+    }
+    Ok(())
+}
+
+/// The text with the mutant in it.
+fn place(text: &str, mutant: &Mutant) -> Result<String> {
+    if text.matches(&mutant.old).count() != 1 {
+        bail!("the old text must stand exactly once in {}", mutant.file);
+    }
+    Ok(text.replacen(&mutant.old, &mutant.new, 1))
+}
+
+/// Whether the mutant makes each of its sets of tests fail.
+fn is_caught(copy: &Path, mutant: &Mutant) -> Result<bool> {
+    let path = copy.join(&mutant.file);
+    let text = tree::text(&path)?;
+    fs::write(&path, place(&text, mutant)?)?;
+    let survived = mutant.caught_by.iter().map(|tests| survives(copy, tests));
+    let survived: Result<Vec<bool>> = survived.collect();
+    fs::write(&path, text)?;
+    Ok(!survived?.contains(&true))
+}
+
+/// Whether the tests pass. It is an error if the mutant does not build, or if no test runs.
+fn survives(copy: &Path, tests: &str) -> Result<bool> {
+    let nextest = format!("cargo nextest run --cargo-profile {} {tests}", profile(tests));
+    // The time of the build must not count, or a slow one would pass for a mutant that loops.
+    let run = format!("timeout {SECONDS_MAX} {nextest} --max-fail 1:immediate");
+    let output = tree::command("sh")
+        .args(["-c", &format!("{nextest} --no-run && {run}")])
+        .current_dir(copy)
+        .env("CARGO_TARGET_DIR", copy.with_file_name("build"))
+        .env("CARGO_INCREMENTAL", "1")
+        .stdout(Stdio::null())
+        .output()?;
+    match output.status.code() {
+        Some(0) => Ok(true),
+        Some(TESTS_FAILED | TIMED_OUT) => Ok(false),
+        _ => bail!("{nextest}: {}\n{}", output.status, String::from_utf8_lossy(&output.stderr)),
+    }
+}
+
+/// Only the simulators run long enough to be worth optimizing.
+fn profile(tests: &str) -> &'static str {
+    let package = tests.strip_prefix("-p ").and_then(|words| words.split(' ').next());
+    if package.is_some_and(|name| SIMULATORS.contains(&name)) { "incremental" } else { "dev" }
+}
+
+/// The packages whose tests run many seeds.
+const SIMULATORS: [&str; 2] = ["protocol-sim", "sim"];
+
+/// The exit code of nextest.
+const TESTS_FAILED: i32 = 100;
+/// The exit code of `timeout`.
+const TIMED_OUT: i32 = 124;
+/// How long a mutant may run, in seconds. It may loop for ever, and then counts as caught.
+const SECONDS_MAX: u32 = 300;
+
+/// Updates the copy of all tracked and new files below `target`, and locks it against a second run.
+fn copy_tree() -> Result<(PathBuf, File)> {
+    let copy = std::path::absolute(tree::target().join("mutants/tree"))?;
+    fs::create_dir_all(&copy)?;
+    let lock = File::create(copy.with_file_name("lock"))?;
+    lock.lock()?;
+    let list = ["ls-files", "-z", "--cached", "--others", "--exclude-standard"];
+    let output = Command::new("git").args(list).output()?;
+    ensure!(output.status.success(), "git: {}", String::from_utf8_lossy(&output.stderr));
+    let names = String::from_utf8(output.stdout)?;
+    let names: BTreeSet<&Path> = names.split('\0').map(Path::new).filter(|f| f.is_file()).collect();
+    mirror(Path::new("."), &names, &copy)?;
+    Ok((copy, lock))
+}
+
+/// Makes `to` hold exactly these files of `from`. Equal files keep their times, so that cargo does
+/// not build them again. Others get the current time: with that of the original, cargo would keep
+/// what it built from the last mutant.
+fn mirror(from: &Path, names: &BTreeSet<&Path>, to: &Path) -> Result<()> {
+    for path in tree::files(to, "")? {
+        if !names.contains(path.strip_prefix(to)?) {
+            fs::remove_file(path)?;
+        }
+    }
+    for name in names {
+        let (original, copy) = (from.join(name), to.join(name));
+        let bytes = fs::read(&original)?;
+        if fs::read(&copy).ok().as_ref() != Some(&bytes) {
+            fs::create_dir_all(copy.parent().context("a file is in a directory")?)?;
+            fs::write(&copy, bytes)?;
+            fs::set_permissions(&copy, original.metadata()?.permissions())?;
+        }
+    }
+    Ok(())
+}
+
+/// Reads the blocks, which are separated by empty lines. The text of a field is behind its name, or
+/// on the lines after it, up to the next field.
+fn parse(text: &str) -> Result<Vec<Mutant>> {
+    let mut mutants = Vec::new();
+    for block in text.split("\n\n").filter(|b| b.lines().any(|l| l.starts_with("name:"))) {
+        let mut fields: Vec<(&str, String)> = Vec::new();
+        for line in block.lines().filter(|line| !line.starts_with('#')) {
+            match FIELDS.iter().find_map(|f| line.strip_prefix(f).map(|rest| (*f, rest))) {
+                Some((field, rest)) => {
+                    fields.push((field, rest.strip_prefix(' ').unwrap_or(rest).to_owned()));
+                }
+                None => {
+                    let (_, text) = fields.last_mut().context("text before the first field")?;
+                    if !text.is_empty() {
+                        text.push('\n');
+                    }
+                    text.push_str(line);
+                }
+            }
+        }
+        let all = |name: &'static str| {
+            fields.iter().filter(move |(field, _)| *field == name).map(|(_, text)| text)
+        };
+        let take = |name| all(name).next().cloned().with_context(|| format!("{name} is missing"));
+        take("caught by:")?;
+        mutants.push(Mutant {
+            name: take("name:")?,
+            file: take("file:")?,
+            old: take("old:")?.replace("\\n", "\n"),
+            new: take("new:")?.replace("\\n", "\n"),
+            caught_by: all("caught by:").cloned().collect(),
+        });
+    }
+    Ok(mutants)
+}
+
+const FIELDS: [&str; 5] = ["name:", "file:", "old:", "new:", "caught by:"];
+
+#[cfg(test)]
+mod tests {
+    use super::{Mutant, mirror, parse, place};
+    use std::fs::{self, File};
+    use std::path::Path;
+    use std::time::UNIX_EPOCH;
+
+    #[test]
+    fn blocks_are_read() {
+        let text = "# about\n\nname: skipped-sync\nfile: a.rs\nold:     self.sync();\nnew:\n    x();\n    \
+            y();\ncaught by: -p sim\ncaught by: -p storage\n";
+        let mutant = Mutant {
+            name: "skipped-sync".into(),
+            file: "a.rs".into(),
+            old: "    self.sync();".into(),
+            new: "    x();\n    y();".into(),
+            caught_by: vec!["-p sim".into(), "-p storage".into()],
+        };
+        assert_eq!(parse(text).unwrap(), [mutant]);
+        assert!(parse("name: x\nfile: y\n").is_err());
+    }
+
+    #[test]
+    fn a_mutant_has_exactly_one_place() {
+        let mutant = Mutant { old: "a < b".into(), new: "a > b".into(), ..Mutant::default() };
+        assert_eq!(place("if a < b {", &mutant).unwrap(), "if a > b {");
+        assert!(place("if a <= b {", &mutant).is_err());
+        assert!(place("if a < b || a < b {", &mutant).is_err());
+    }
+
+    #[test]
+    fn a_mutant_left_in_the_copy_is_replaced_by_a_newer_file() {
+        let (from, to) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let (from, to) = (from.path(), to.path());
+        let write_old = |path: &Path, text| {
+            fs::write(path, text).unwrap();
+            File::open(path).unwrap().set_modified(UNIX_EPOCH).unwrap();
+        };
+        for (name, copied) in [("same.rs", "real"), ("mutated.rs", "mutant")] {
+            write_old(&from.join(name), "real");
+            write_old(&to.join(name), copied);
+        }
+        write_old(&to.join("deleted.rs"), "real");
+        mirror(from, &["same.rs", "mutated.rs"].map(Path::new).into(), to).unwrap();
+        let modified = |name| to.join(name).metadata().unwrap().modified().unwrap();
+        assert_eq!(modified("same.rs"), UNIX_EPOCH);
+        assert!(modified("mutated.rs") > UNIX_EPOCH);
+        assert_eq!(fs::read_to_string(to.join("mutated.rs")).unwrap(), "real");
+        assert!(!to.join("deleted.rs").exists());
+    }
+}

@@ -1,0 +1,126 @@
+//! The command `backup`: chooses where the state comes from, and writes it.
+
+use crate::backup::moment::Moment;
+use crate::backup::snapshot::{State, Target, Written, count};
+use crate::backup::{admin, built, directory, live, subtree};
+use crate::connect::Access;
+use anyhow::{Context, Result, ensure};
+use clap::{ArgGroup, Args};
+use std::io::{self, IsTerminal, Write, stdout};
+use std::path::PathBuf;
+
+/// Write the state of an ensemble to a file, from which any server starts.
+///
+/// The state comes from a running ensemble, or from the snapshots and logs of a data directory. The
+/// file is a snapshot of ZooKeeper's format. It is read back and durable before the command ends.
+#[derive(Debug, Args)]
+#[command(
+    group = ArgGroup::new("source").required(true).multiple(true),
+    after_help = AFTER_HELP
+)]
+pub struct Backup {
+    /// The new file; .gz or .snappy compresses it. In a directory it is named after its zxid. `-`
+    /// is stdout
+    #[arg(value_name = "FILE | DIR | -")]
+    file: PathBuf,
+    /// A server's admin server, such as http://host:8080 or https://host:8080
+    #[arg(long, value_name = "URL", group = "source")]
+    admin: Option<String>,
+    /// The ensemble, as host:port,.../chroot. With --admin: if that one has no snapshot
+    #[arg(long, value_name = "HOSTS", group = "source")]
+    server: Option<String>,
+    /// A dataDir: of a running server, a stopped one, or a copy
+    #[arg(long, value_name = "DIR", group = "source", conflicts_with_all = ["admin", "server"])]
+    from_data: Option<PathBuf>,
+    /// The dataLogDir, if it is another
+    #[arg(long, value_name = "DIR", requires = "from_data")]
+    log_dir: Option<PathBuf>,
+    /// The state after this zxid (0x1a00000003), or at this time (2026-12-24T18:00:00Z)
+    #[arg(long, value_name = "ZXID | TIME", requires = "from_data", value_parser = Moment::parse)]
+    at: Option<Moment>,
+    /// Only this node and all below it
+    #[arg(long, value_name = "PATH", default_value = "/")]
+    path: String,
+    #[command(flatten)]
+    access: Access,
+    #[command(flatten)]
+    credentials: web::ClientFlags,
+}
+
+const AFTER_HELP: &str = "\
+--admin and --from-data give everything. --server reads as a client does: without sessions and
+ephemeral nodes, and containers and nodes with a time to live become ordinary ones.
+
+`quorate restore` brings a backup back. Exit codes: 0 done, 1 failure, 2 usage";
+
+pub(crate) fn run(arguments: &Backup) -> Result<()> {
+    let is_piped = arguments.file.as_os_str() == "-";
+    ensure!(
+        !is_piped || !stdout().is_terminal(),
+        "stdout is a terminal: redirect it, or name a file"
+    );
+    let target =
+        Target::new(&if is_piped { std::env::temp_dir() } else { arguments.file.clone() })?;
+    let state = arguments.state(&target)?;
+    if !state.is_exact {
+        eprintln!(
+            "quorate: the tree changed all the time: what was written just before {} may be there \
+             in part; --from-data gives an exact state",
+            state.zxid
+        );
+    }
+    let zxid = state.zxid;
+    if is_piped {
+        let mut file = target.write_unnamed(&state)?;
+        let size =
+            io::copy(&mut file, &mut stdout()).and_then(|size| stdout().flush().map(|()| size));
+        let (nodes, size) = (count(&state.tree), size.context("stdout")?);
+        eprintln!("quorate: {nodes} nodes, {size} bytes, the state after {zxid}");
+        return Ok(());
+    }
+    let Written { path, nodes, size, was_there } = target.write(&state)?;
+    let there = if was_there { ", unchanged since an earlier backup" } else { "" };
+    println!("{}: {nodes} nodes, {size} bytes, the state after {zxid}{there}", path.display());
+    Ok(())
+}
+
+impl Backup {
+    fn state(&self, target: &Target) -> Result<State> {
+        let whole = match (&self.from_data, &self.admin, &self.server) {
+            (Some(data), _, _) => directory::read(data, self.log_dir.as_deref(), self.at)?,
+            (None, Some(url), None) => self.by_admin(url, target)?,
+            (None, Some(url), Some(servers)) => match self.by_admin(url, target) {
+                Ok(state) => state,
+                Err(error) => {
+                    eprintln!("quorate: {error:#}; reading as a client");
+                    return self.by_client(servers);
+                }
+            },
+            (None, None, Some(servers)) => return self.by_client(servers),
+            (None, None, None) => unreachable!("the parser wants one of them"),
+        };
+        if self.path == "/" { Ok(whole) } else { subtree::select(&whole, &self.path) }
+    }
+
+    fn by_admin(&self, url: &str, target: &Target) -> Result<State> {
+        let identity = self.access.identities()?.into_iter().next();
+        let identity = identity.map(|(scheme, credentials)| format!("{scheme} {credentials}"));
+        let tls = self.access.properties()?.and_then(|properties| properties.tls);
+        let client = self.credentials.client(url, tls)?;
+        admin::read(&client, identity.as_deref(), target.workshop()).context(url.to_owned())
+    }
+
+    fn by_client(&self, servers: &str) -> Result<State> {
+        let (nodes, is_exact) =
+            crate::backup::with_client(&self.access, servers, async |client| {
+                live::read_at_once(client, &self.path).await
+            })?;
+        let (state, ephemerals) =
+            built::build(&nodes, is_exact).context("the tree as it was read")?;
+        eprintln!(
+            "quorate: read as a client: {ephemerals} ephemeral nodes and all sessions are left out, \
+             containers and nodes with a time to live are ordinary nodes"
+        );
+        Ok(State { partial: subtree::partial(super::chroot_of(servers), &self.path), ..state })
+    }
+}

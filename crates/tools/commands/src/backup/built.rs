@@ -1,0 +1,113 @@
+//! A state out of what a client has read.
+//!
+//! Ephemeral nodes are left out, since their sessions cannot be had. What a server needs and the
+//! client has not read is that of a new server.
+
+use crate::backup::live::Nodes;
+use crate::backup::snapshot::{State, TREE};
+use anyhow::Result;
+use base::Zxid;
+use quorate_client::{Acl, Stat};
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
+use tree::TreeBuilder;
+use wire::{NodeRecord, OPEN_ACL_ID, StatPersisted};
+
+/// Builds the state. Also returns how many ephemeral nodes were left out.
+///
+/// # Errors
+/// If a node has no parent.
+pub(crate) fn build(nodes: &Nodes, is_exact: bool) -> Result<(State, usize)> {
+    let mut builder = TreeBuilder::new(TREE);
+    let mut lists: BTreeMap<&[Acl], i64> = BTreeMap::new();
+    for node in nodes.values().filter(|node| node.acl != Acl::open()) {
+        let next = lists.len() as i64 + 1;
+        lists.entry(&node.acl).or_insert(next);
+    }
+    lists.iter().for_each(|(list, id)| builder.acl(*id, list.to_vec()));
+    let (mut left_out, mut last) = (0, Zxid::ZERO);
+    for path in paths(nodes) {
+        let place = if path == "/" { "" } else { path };
+        let Some(node) = nodes.get(path) else {
+            let stat = StatPersisted::default();
+            builder.node(&NodeRecord {
+                path: place.into(),
+                data: None,
+                acl_id: OPEN_ACL_ID,
+                stat,
+            })?;
+            continue;
+        };
+        last = last.max(Zxid(node.stat.mzxid.max(node.stat.pzxid)));
+        if node.stat.ephemeral_owner != 0 {
+            left_out += 1;
+            continue;
+        }
+        builder.node(&NodeRecord {
+            path: Cow::Borrowed(place),
+            data: node.data.as_deref(),
+            acl_id: lists.get(node.acl.as_slice()).copied().unwrap_or(OPEN_ACL_ID),
+            stat: persisted(&node.stat),
+        })?;
+    }
+    Ok((State { tree: builder.finish(last)?, zxid: last, is_exact, partial: None }, left_out))
+}
+
+/// All paths, with those that every tree has and those above each node: parents first.
+fn paths(nodes: &Nodes) -> BTreeSet<&str> {
+    let mut paths: BTreeSet<&str> = nodes.keys().map(String::as_str).collect();
+    paths.extend(["/", "/zookeeper", "/zookeeper/config", "/zookeeper/quota"]);
+    // A subtree was read whole, so only its top can lack what is above it.
+    let top = nodes.keys().find(|path| *path != "/").map(String::as_str).unwrap_or_default();
+    paths.extend(top.match_indices('/').skip(1).map(|(at, _)| &top[..at]));
+    paths
+}
+
+/// The number that the next sequential child of a node gets.
+pub(crate) fn sequence_counter(stat: &Stat) -> i32 {
+    // Clients see each child counted when it was created, and again when it is gone.
+    (stat.cversion.wrapping_add(stat.num_children).cast_unsigned() / 2).cast_signed()
+}
+
+/// The stat as servers store it.
+fn persisted(stat: &Stat) -> StatPersisted {
+    StatPersisted {
+        czxid: stat.czxid,
+        mzxid: stat.mzxid,
+        ctime: stat.ctime,
+        mtime: stat.mtime,
+        version: stat.version,
+        cversion: sequence_counter(stat),
+        aversion: stat.aversion,
+        ephemeral_owner: 0,
+        pzxid: stat.pzxid,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::build;
+    use crate::backup::live::{Node, Nodes};
+    use quorate_client::{Acl, Stat};
+
+    fn node(data: &'static str, stat: Stat) -> Node {
+        Node { data: Some(data.into()), acl: Acl::read_only(), stat }
+    }
+
+    #[test]
+    fn a_part_of_a_tree_gets_all_that_a_server_needs() {
+        let stat = Stat { mzxid: 7, cversion: 5, num_children: 1, ..Stat::default() };
+        let ephemeral = Stat { ephemeral_owner: 3, ..Stat::default() };
+        let nodes = Nodes::from([
+            ("/a/b".to_owned(), node("x", stat)),
+            ("/a/b/c".to_owned(), node("y", ephemeral)),
+        ]);
+        let (state, left_out) = build(&nodes, true).unwrap();
+        assert_eq!((state.zxid.0, left_out), (7, 1));
+        let tree = &state.tree;
+        let b = tree.find("/a/b").unwrap();
+        assert_eq!((tree.data(b), tree.acl(b)), (Some(&b"x"[..]), Some(&Acl::read_only()[..])));
+        assert_eq!(tree.stat_persisted(b).cversion, 3);
+        assert!(tree.find("/a/b/c").is_none() && tree.find("/zookeeper/quota").is_some());
+    }
+}

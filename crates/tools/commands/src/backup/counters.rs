@@ -1,0 +1,62 @@
+//! Raises the counters from which sequential nodes get their names.
+//!
+//! A restored parent counts only the children that the restore has created. New children would then
+//! sort before the restored ones, and fail with `NodeExists` on reaching their names. No request
+//! sets a counter, so a child is created and deleted in one transaction, once for each number.
+
+use crate::backup::apply::{Outcome, apply};
+use crate::backup::progress::Progress;
+use anyhow::{Result, ensure};
+use quorate_client::Client;
+use tree::reconcile::{Step, raising};
+
+/// A counter that is behind the names of its parent's children.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Counter {
+    pub(crate) parent: String,
+    pub(crate) from: i32,
+    pub(crate) to: i32,
+}
+
+/// The number at the end of a name, if a sequential create can have put it there.
+pub(crate) fn sequence_number(path: &str) -> Option<i32> {
+    let digits = path.get(path.len().checked_sub(DIGITS)?..)?;
+    digits.bytes().all(|digit| digit.is_ascii_digit()).then(|| digits.parse().ok())?
+}
+
+/// Raises the counters. Warns of each one that is too far behind, or that the servers refuse to
+/// raise: its nodes are restored all the same.
+pub(crate) async fn raise_all(client: &Client, counters: &[Counter]) -> Outcome {
+    for counter in counters {
+        match raise(client, counter).await {
+            Ok(Outcome::Done) => {}
+            Ok(Outcome::Again) => return Outcome::Again,
+            Err(error) => eprintln!(
+                "quorate: {}: warning: new sequential nodes will sort before the restored ones, \
+                 and may collide with them: {error:#}",
+                counter.parent
+            ),
+        }
+    }
+    Outcome::Done
+}
+
+async fn raise(client: &Client, Counter { parent, from, to }: &Counter) -> Result<Outcome> {
+    let mut left = usize::try_from(to.saturating_sub(*from)).unwrap_or(0);
+    ensure!(left <= RAISE_MAX, "its counter is {left} behind, and the limit is {RAISE_MAX}");
+    let progress = Progress::new("raising a sequence counter", 2 * left as u64);
+    let steps: Vec<Step> = (0..left.min(RAISES_AT_ONCE)).flat_map(|_| raising(parent)).collect();
+    while left > 0 {
+        let count = left.min(RAISES_AT_ONCE);
+        if apply(client, &steps[..2 * count], &progress).await? == Outcome::Again {
+            return Ok(Outcome::Again);
+        }
+        left -= count;
+    }
+    Ok(Outcome::Done)
+}
+
+const DIGITS: usize = 10;
+/// Each number takes about 150 bytes in the servers' logs.
+const RAISE_MAX: usize = 10_000_000;
+const RAISES_AT_ONCE: usize = 10_000;

@@ -1,0 +1,180 @@
+//! A state out of a data directory: the newest snapshot before the moment, and the log from there.
+//!
+//! The directory may be a running server's, a stopped one's, or a copy of either, also one that was
+//! made file by file while the server wrote. Nothing in it is changed.
+
+use crate::backup::disk::ReadOnly;
+use crate::backup::moment::{Moment, show};
+use crate::backup::progress::Progress;
+use crate::backup::snapshot::{State, TREE, load};
+use anyhow::{Result, anyhow, bail, ensure};
+use base::{WallTime, Zxid};
+use jute::{Decode, Reader};
+use node::EngineKind;
+use node::migration::{EngineDirs, History};
+use node::{RecentLimits, RecoverError};
+use std::fs::File;
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+use storage::journal::list_segments;
+use storage::{
+    Dirs, Error, LogReader, ReadOptions, RecoveryOptions, RestoreError, Tail, last_logged,
+    list_logs, list_snapshots,
+};
+use wire::{SnapshotHeader, TxnHeader};
+
+/// The longest record that is read, in bytes: the limit of the server that wrote it is not known.
+const RECORD_SIZE_MAX: usize = 1 << 30;
+const READ: ReadOptions =
+    ReadOptions { record_size_max: RECORD_SIZE_MAX, tail: Tail::Live, refuse_gaps: true };
+
+/// The state at a moment; `None` for the last one that the directory has.
+///
+/// # Errors
+/// If its snapshots and logs do not lead there, or are damaged.
+pub(crate) fn read(data: &Path, log: Option<&Path>, moment: Option<Moment>) -> Result<State> {
+    let disk = ReadOnly::new(Progress::new("bytes read", 0));
+    let (engine, dirs) = locate(&disk, data, log)?;
+    if engine != EngineKind::Zab {
+        let recovery = RecoveryOptions { read: READ, ..RecoveryOptions::default() };
+        return of_journal(&History { disk: &disk, dirs, engine, tree: TREE, recovery }, moment);
+    }
+    let (snapshots, logs) = (dirs.snapshots(), dirs.logs());
+    let at = match moment {
+        Some(Moment::After(zxid)) => zxid,
+        Some(Moment::At(time)) => last_before(&disk, &logs, time)?,
+        None => {
+            let Some(newest) = list_snapshots(&disk, &snapshots)?.into_iter().next() else {
+                bail!("{}: no snapshot", snapshots.display());
+            };
+            match last_logged(&disk, &logs, READ)? {
+                Some(last) if last >= newest.zxid => last,
+                // What came after the snapshot is not here, and nothing can complete it.
+                Some(_) | None => return load(&newest.path, Some(newest.zxid)),
+            }
+        }
+    };
+    replay(&disk, &dirs, at)
+}
+
+fn of_journal(history: &History<'_, ReadOnly>, moment: Option<Moment>) -> Result<State> {
+    let read = || match moment {
+        None => history.latest().map(Some),
+        Some(Moment::After(zxid)) => history.after(zxid),
+        Some(Moment::At(time)) => history.at(time),
+    };
+    // A running server appends to the journal and purges files, which can look like damage.
+    let tree = (1..JOURNAL_READS_MAX).find_map(|_| read().ok()).map_or_else(read, Ok)?;
+    let logs = history.dirs.logs();
+    let tree = tree.ok_or_else(|| {
+        anyhow!("{}: the snapshots and the journal do not lead to that moment", logs.display())
+    })?;
+    let (zxid, is_exact) = (tree.last_zxid(), tree.digest_mismatches() == 0);
+    Ok(State { tree, zxid, is_exact, partial: None })
+}
+
+/// Brings a tree to the state after exactly that transaction.
+fn replay(disk: &ReadOnly, dirs: &Dirs, at: Zxid) -> Result<State> {
+    let options = RecoveryOptions { read: READ, ..RecoveryOptions::default() };
+    let tree = match node::reload(disk, dirs, options, TREE, at, RecentLimits::NONE) {
+        Ok((tree, _)) => tree,
+        Err(RecoverError::Restore(RestoreError::Storage(Error::NotInLog { .. }))) => {
+            return Err(unreachable(disk, &dirs.logs(), at));
+        }
+        Err(RecoverError::Restore(RestoreError::Storage(Error::Corrupt {
+            path,
+            offset,
+            damage,
+            after,
+        }))) => bail!(
+            "{}: {damage} at byte {offset}; states up to {after} can be had with --at",
+            path.display()
+        ),
+        Err(error) => return Err(error.into()),
+    };
+    let is_exact = tree.digest_mismatches() == 0;
+    Ok(State { tree, zxid: at, is_exact, partial: None })
+}
+
+/// Says which states there are in place of the one that was asked for.
+fn unreachable(disk: &ReadOnly, logs: &Path, at: Zxid) -> anyhow::Error {
+    let first = list_logs(disk, logs).ok().and_then(|files| files.first().map(|file| file.first));
+    let last = last_logged(disk, logs, READ).ok().flatten();
+    let text = match first.zip(last) {
+        None => "there are no logs".to_owned(),
+        Some((_, last)) if at > last => format!("the last transaction is {last}"),
+        Some((first, _)) if at < first => format!("the logs begin with {first}"),
+        Some(_) => "no snapshot from before it, or no such transaction".to_owned(),
+    };
+    anyhow!("{}: no way to the state after {at}: {text}", logs.display())
+}
+
+/// The last transaction before the first one that is later than `time`.
+fn last_before(disk: &ReadOnly, logs: &Path, time: WallTime) -> Result<Zxid> {
+    let files = list_logs(disk, logs)?;
+    let begins: Vec<(Zxid, WallTime)> =
+        files.iter().filter_map(|file| Some((file.first, first_time(&file.path)?))).collect();
+    let Some((oldest, begin)) = begins.first().copied() else {
+        bail!("{}: no logs that say when something was written", logs.display());
+    };
+    ensure!(
+        begin <= time,
+        "{}: the logs begin with {oldest} at {}, after {}",
+        logs.display(),
+        show(begin),
+        show(time)
+    );
+    let begun =
+        begins.iter().rfind(|(_, begin)| *begin <= time).map_or(oldest, |(first, _)| *first);
+    let mut reader = LogReader::open(disk.clone(), logs, begun, READ)?;
+    let mut last = begun;
+    while let Some(record) = reader.next_record()?
+        && record.header.time <= time.0
+    {
+        last = last.max(record.zxid());
+    }
+    Ok(last)
+}
+
+/// When the first transaction of a log was proposed; `None` of a log without any.
+fn first_time(path: &Path) -> Option<WallTime> {
+    let mut bytes = [0; FIRST_RECORD + TxnHeader::SIZE];
+    File::open(path).ok()?.read_exact_at(&mut bytes, 0).ok()?;
+    let header = TxnHeader::decode(&mut Reader::new(&bytes[FIRST_RECORD..])).ok()?;
+    (header.zxid != 0).then_some(WallTime(header.time))
+}
+
+/// Where the payload of the first record begins: behind its checksum and length.
+const FIRST_RECORD: usize = SnapshotHeader::SIZE + 12;
+
+/// The engine whose data is in force, and its directories. The operator may also name an engine's
+/// own directory, or `version-2`.
+fn locate(disk: &ReadOnly, data: &Path, log: Option<&Path>) -> Result<(EngineKind, Dirs)> {
+    let root = |dir: &Path| -> Result<PathBuf> {
+        let mut root = std::path::absolute(dir)?;
+        if root.ends_with(VERSION_DIR) && !root.join(VERSION_DIR).is_dir() {
+            root.pop();
+        }
+        let folders = EngineKind::ALL.map(|engine| engine.capabilities().folder);
+        let has_data = folders.iter().any(|folder| root.join(folder).join(VERSION_DIR).is_dir());
+        ensure!(has_data, "{}: no data directory: there is no {VERSION_DIR} in it", dir.display());
+        Ok(root)
+    };
+    let data = root(data)?;
+    let all = EngineDirs { member: Dirs { log: log.map_or(Ok(data.clone()), root)?, data } };
+    let engine = all.in_force(disk)?.unwrap_or(EngineKind::Zab);
+    let dirs = all.of(engine);
+    if engine != EngineKind::Zab || list_segments(disk, &dirs.logs())?.is_empty() {
+        return Ok((engine, dirs));
+    }
+    let named = EngineKind::ALL.into_iter().find(|it| dirs.data.ends_with(it.name()));
+    match named.filter(|engine| *engine != EngineKind::Zab) {
+        Some(engine) => Ok((engine, dirs)),
+        None => {
+            bail!("{}: a journal of an unknown engine: name the dataDir", dirs.logs().display())
+        }
+    }
+}
+
+const VERSION_DIR: &str = "version-2";
+const JOURNAL_READS_MAX: u32 = 5;

@@ -1,0 +1,105 @@
+//! The disk of a data directory that is not ours: it is only read, whatever the code above does.
+//!
+//! Recovery makes sure that a snapshot is durable before it relies on it. Here that does nothing:
+//! the directory may be a running server's, or on a disk that cannot be written.
+
+use crate::backup::progress::Progress;
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+use storage::{Disk, DiskFile, Entry, StdDisk, StdFile};
+
+/// The file system, for reading. It counts what is read.
+#[derive(Clone, Debug)]
+pub(crate) struct ReadOnly {
+    progress: Arc<Progress>,
+}
+
+#[derive(Debug)]
+pub(crate) struct ReadOnlyFile {
+    file: StdFile,
+    progress: Arc<Progress>,
+}
+
+impl ReadOnly {
+    pub(crate) fn new(progress: Progress) -> ReadOnly {
+        ReadOnly { progress: Arc::new(progress) }
+    }
+}
+
+impl Disk for ReadOnly {
+    type File = ReadOnlyFile;
+
+    fn list(&self, dir: &Path) -> io::Result<Vec<Entry>> {
+        StdDisk.list(dir)
+    }
+
+    fn exists(&self, path: &Path) -> io::Result<bool> {
+        StdDisk.exists(path)
+    }
+
+    fn create_dir_all(&self, _dir: &Path) -> io::Result<()> {
+        Err(refused())
+    }
+
+    fn create(&self, _path: &Path) -> io::Result<ReadOnlyFile> {
+        Err(refused())
+    }
+
+    fn open(&self, path: &Path) -> io::Result<ReadOnlyFile> {
+        Ok(ReadOnlyFile { file: StdDisk.open(path)?, progress: Arc::clone(&self.progress) })
+    }
+
+    fn open_rw(&self, path: &Path) -> io::Result<ReadOnlyFile> {
+        self.open(path)
+    }
+
+    fn rename(&self, _from: &Path, _to: &Path) -> io::Result<()> {
+        Err(refused())
+    }
+
+    fn remove(&self, _path: &Path) -> io::Result<()> {
+        Err(refused())
+    }
+
+    fn sync_dir(&self, _dir: &Path) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+impl DiskFile for ReadOnlyFile {
+    fn read_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<usize> {
+        let read = self.file.read_at(offset, buffer)?;
+        self.progress.add(read as u64);
+        Ok(read)
+    }
+
+    fn write_at(&mut self, _offset: u64, _bytes: &[u8]) -> io::Result<()> {
+        Err(refused())
+    }
+
+    fn allocate(&mut self, _len: u64) -> io::Result<()> {
+        Err(refused())
+    }
+
+    fn sync_data(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+
+    fn another(&self) -> io::Result<ReadOnlyFile> {
+        let progress = Arc::clone(&self.progress);
+        Ok(ReadOnlyFile { file: self.file.another()?, progress })
+    }
+
+    fn set_len(&mut self, _len: u64) -> io::Result<()> {
+        Err(refused())
+    }
+
+    fn len(&self) -> io::Result<u64> {
+        self.file.len()
+    }
+}
+
+fn refused() -> io::Error {
+    io::Error::new(io::ErrorKind::PermissionDenied, "a backup only reads this directory")
+}

@@ -1,0 +1,37 @@
+//! A restore into an empty data directory, on which a server then starts.
+
+use crate::backup::snapshot::{State, write};
+use anyhow::{Result, ensure};
+use node::EngineKind;
+use std::path::{Path, PathBuf};
+use storage::{Compression, DirLock, Dirs, Disk, StdDisk, make_dir, mark_lost};
+
+/// Writes the state as the first snapshot of the directory.
+///
+/// # Errors
+/// If a server uses the directory, it has a database, or the disk fails.
+pub(crate) fn install(state: &State, data: &Path, log: Option<&Path>) -> Result<PathBuf> {
+    let mut dirs = Dirs { data: data.to_owned(), log: log.unwrap_or(data).to_owned() };
+    let _locks = DirLock::take_all(&mut dirs, true)?;
+    let (snapshots, logs) = (dirs.snapshots(), dirs.logs());
+    let of_engine = |engine: EngineKind| {
+        let dir = Path::new(engine.capabilities().folder).join(VERSION_DIR);
+        [dirs.data.join(&dir), dirs.log.join(dir)]
+    };
+    for dir in EngineKind::ALL.into_iter().flat_map(of_engine) {
+        let is_empty = !dir.exists() || StdDisk.list(&dir)?.is_empty();
+        ensure!(
+            is_empty,
+            "{}: has a database: choose an empty directory, or move this one away",
+            dir.display()
+        );
+    }
+    make_dir(&StdDisk, &snapshots)?;
+    make_dir(&StdDisk, &logs)?;
+    let path = write(state, &snapshots, Compression::None)?;
+    // A member that had lost its database has one again, and may vote.
+    mark_lost(&StdDisk, &dirs, false)?;
+    Ok(path)
+}
+
+const VERSION_DIR: &str = "version-2";

@@ -1,0 +1,79 @@
+//! What a restore changes, and what it leaves alone.
+
+use super::{Line, Plan, Way, moved};
+use crate::backup::built::build;
+use crate::backup::live::{Node, Nodes};
+use expect_test::expect;
+use quorate_client::{Acl, Stat};
+
+fn nodes(list: &[(&str, &str, i64)]) -> Nodes {
+    let node = |data: &str, owner| Node {
+        data: Some(data.to_owned().into()),
+        acl: if data == "closed" { Acl::read_only() } else { Acl::open() },
+        stat: Stat { ephemeral_owner: owner, ..Stat::default() },
+    };
+    list.iter().map(|(path, data, owner)| ((*path).to_owned(), node(data, *owner))).collect()
+}
+
+/// The steps from the second list, which is there, to the first, which is the backup.
+fn plan(backup: &[(&str, &str, i64)], there: &[(&str, &str, i64)], way: (&str, &str)) -> String {
+    let state = build(&nodes(backup), true).unwrap().0;
+    let way = Way::new(way.0, way.1).unwrap();
+    let plan = match Plan::new(&state, &way, &nodes(there), &[], true) {
+        Ok(plan) => plan,
+        Err(error) => return error.to_string(),
+    };
+    plan.steps.iter().map(|step| format!("{}\n", Line(step))).collect()
+}
+
+#[test]
+fn only_differences_are_changed_parents_first_and_deleted_last() {
+    let backup =
+        [("/a", "", 0), ("/a/b", "1", 0), ("/a/new", "2", 0), ("/a/new/x", "", 0), ("/z", "", 0)];
+    let there = [("/a", "", 0), ("/a/b", "closed", 0), ("/a/old", "", 0), ("/a/old/x", "", 0)];
+    expect![[r#"
+        change /a/b
+        create /a/new
+        create /a/new/x
+        delete /a/old/x
+        delete /a/old
+        change /a/b (access list)
+    "#]]
+    .assert_eq(&plan(&backup, &there, ("/a", "/a")));
+    assert_eq!(plan(&backup, &backup, ("/a", "/a")), "");
+    assert_eq!(plan(&backup, &[], ("/z", "/a")), "create /a\n");
+}
+
+#[test]
+fn the_servers_own_nodes_are_left_alone() {
+    let there = [("/", "", 0), ("/zookeeper", "", 0), ("/zookeeper/quota", "", 0), ("/b", "", 0)];
+    let backup = [("/", "", 0), ("/zookeeper", "", 0), ("/zookeeper/quota", "x", 0)];
+    assert_eq!(plan(&backup, &there, ("/", "/")), "delete /b\n");
+    assert!(Way::new("/zookeeper/quota", "/a").is_err() && Way::new("/a", "/zookeeper").is_err());
+}
+
+#[test]
+fn nodes_of_living_sessions_stay_with_those_above_them() {
+    let there = [("/a", "", 0), ("/a/lock", "", 0), ("/a/lock/1", "", 7), ("/a/old", "", 0)];
+    assert_eq!(plan(&[("/a", "", 0)], &there, ("/a", "/a")), "delete /a/old\n");
+    let text =
+        plan(&[("/a", "", 0), ("/a/x", "", 0)], &[("/a", "", 0), ("/a/x", "", 7)], ("/a", "/a"));
+    assert!(text.contains("/a/x") && text.contains("ephemeral"), "{text}");
+}
+
+#[test]
+fn a_subtree_moves_to_any_other_path() {
+    for (path, from, to, there) in [
+        ("/a/b", "/a", "/x", "/x/b"),
+        ("/a", "/a", "/x", "/x"),
+        ("/a/b", "/a", "/", "/b"),
+        ("/a", "/a", "/", "/"),
+        ("/", "/", "/x", "/x"),
+        ("/a", "/", "/x", "/x/a"),
+        ("/a", "/", "/", "/a"),
+        ("/", "/", "/", "/"),
+    ] {
+        assert_eq!(moved(path, from, to).as_deref(), Some(there), "{path} {from} {to}");
+    }
+    assert_eq!(moved("/ab", "/a", "/x"), None);
+}

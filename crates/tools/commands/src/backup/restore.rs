@@ -1,0 +1,174 @@
+//! The command `restore`: into an empty data directory, or as a client into a running ensemble.
+
+use crate::backup::apply::{Outcome, apply};
+use crate::backup::counters::{Counter, raise_all};
+use crate::backup::install::install;
+use crate::backup::plan::{Line, Plan, Way};
+use crate::backup::progress::Progress;
+use crate::backup::snapshot::{State, count, load};
+use crate::backup::subtree::{is_below, select};
+use crate::backup::{chroot_of, live};
+use crate::connect::Access;
+use anyhow::{Result, bail, ensure};
+use clap::{ArgGroup, Args};
+use quorate_client::Client;
+use std::io::{IsTerminal, Write, stdin};
+use std::path::PathBuf;
+use tree::Partial;
+
+/// Bring a backup back: as the data of a new ensemble, or a subtree into a running one.
+///
+/// Without --yes a running ensemble is not changed: the command prints what it would create, change
+/// and delete. It can be run again after an interruption, and then does what is left.
+#[derive(Debug, Args)]
+#[command(group = ArgGroup::new("target").required(true), after_help = AFTER_HELP)]
+pub struct Restore {
+    /// A backup, or any snapshot of a server. `-` is stdin
+    #[arg(value_name = "FILE")]
+    file: PathBuf,
+    /// The empty dataDir of a new server
+    #[arg(long, value_name = "DIR", group = "target")]
+    data_dir: Option<PathBuf>,
+    /// Its dataLogDir, if it is another
+    #[arg(long, value_name = "DIR", requires = "data_dir")]
+    log_dir: Option<PathBuf>,
+    /// The running ensemble, as host:port,.../chroot
+    #[arg(long, value_name = "HOSTS", group = "target", requires = "path")]
+    server: Option<String>,
+    /// The subtree of the backup; / for all but the servers' own nodes
+    #[arg(long, value_name = "PATH")]
+    path: Option<String>,
+    /// Where it goes in the ensemble [default: the same path]
+    #[arg(long, value_name = "PATH", requires = "server")]
+    to: Option<String>,
+    /// Change the ensemble, not only print how
+    #[arg(long, requires = "server")]
+    yes: bool,
+    /// Leave nodes that the backup does not have
+    #[arg(long, requires = "server")]
+    keep_others: bool,
+    #[command(flatten)]
+    access: Access,
+}
+
+const AFTER_HELP: &str = "\
+In a running ensemble data, ACLs and the order of sequential nodes come back. Ephemeral nodes,
+versions and times do not, and ephemeral nodes that are there stay.
+
+Exit codes: 0 done, 1 failure, 2 usage";
+
+/// How often the subtrees are compared again before others are taken to change them all the time.
+const ROUNDS_MAX: u32 = 10;
+
+pub(crate) fn run(arguments: &Restore) -> Result<()> {
+    let is_piped = arguments.file.as_os_str() == "-";
+    let state = if is_piped { load_stdin()? } else { load(&arguments.file, None)? };
+    if let Some(partial) = &state.partial {
+        check_partial(partial, arguments)?;
+    }
+    let from = arguments.path.as_deref().unwrap_or("/");
+    if let Some(dir) = &arguments.data_dir {
+        let state = if from == "/" { state } else { select(&state, from)? };
+        // It is the whole tree of the new ensemble.
+        let state = State { partial: None, ..state };
+        let path = install(&state, dir, arguments.log_dir.as_deref())?;
+        let nodes = count(&state.tree);
+        println!("{}: {nodes} nodes, the state after {}", path.display(), state.zxid);
+        return Ok(());
+    }
+    let way = Way::new(from, arguments.to.as_deref().unwrap_or(from))?;
+    let servers = arguments.server.as_deref().unwrap_or_default();
+    crate::backup::with_client(&arguments.access, servers, async |client| {
+        let plan = compare(client, &state, &way, arguments).await?;
+        if arguments.yes {
+            return carry_out(client, plan, &state, &way, arguments).await;
+        }
+        let mut out = std::io::stdout().lock();
+        plan.steps.iter().try_for_each(|step| writeln!(out, "{}", Line(step)))?;
+        for Counter { parent, to, .. } in &plan.counters {
+            writeln!(out, "change {parent} (sequence counter, to {to})")?;
+        }
+        writeln!(out, "{}; nothing was changed: --yes does it", sums(&plan))?;
+        Ok(())
+    })
+}
+
+fn load_stdin() -> Result<State> {
+    ensure!(!stdin().is_terminal(), "stdin is a terminal: redirect it, or name a file");
+    let mut copy = tempfile::NamedTempFile::with_prefix("quorate-stdin-")?;
+    std::io::copy(&mut stdin(), &mut copy)?;
+    load(copy.path(), None)
+}
+
+/// Refuses to take a partial backup for more than it holds.
+fn check_partial(partial: &Partial, options: &Restore) -> Result<()> {
+    let Partial { chroot, top } = partial;
+    let is_inside = options.path.as_deref().is_some_and(|path| is_below(path, top));
+    // Paths in the file lack the chroot, so without it they name other nodes.
+    let is_misplaced = !chroot.is_empty()
+        && options.to.is_none()
+        && options.server.as_deref().is_some_and(|servers| chroot_of(servers).is_empty());
+    let place = options
+        .server
+        .as_ref()
+        .map_or("--data-dir DIR".to_owned(), |_| format!("--server HOSTS{chroot}"));
+    ensure!(
+        options.keep_others || (is_inside && !is_misplaced),
+        "{}: is a backup of {partial} only, and all other nodes would be lost: restore it with \
+         `{place} --path {top}`",
+        options.file.display()
+    );
+    Ok(())
+}
+
+async fn compare(client: &Client, state: &State, way: &Way, options: &Restore) -> Result<Plan> {
+    client.sync("/").await?;
+    let present = live::read(client, way.to()).await?;
+    let missing = live::missing_above(client, way.to()).await?;
+    Plan::new(state, way, &present, &missing, !options.keep_others)
+}
+
+/// Changes the ensemble until the subtrees are the same.
+async fn carry_out(
+    client: &Client,
+    mut plan: Plan,
+    state: &State,
+    way: &Way,
+    options: &Restore,
+) -> Result<()> {
+    println!("{}", sums(&plan));
+    for _ in 0..ROUNDS_MAX {
+        let outcome = if plan.steps.is_empty() {
+            // Only now are the counters known: each node that was created has raised one.
+            raise_all(client, &plan.counters).await
+        } else {
+            let progress = Progress::new("restoring", plan.steps.len() as u64);
+            apply(client, &plan.steps, &progress).await?
+        };
+        if plan.steps.is_empty() && outcome == Outcome::Done {
+            println!("{}: is as in the backup", way.to());
+            return Ok(());
+        }
+        if outcome == Outcome::Again {
+            eprintln!("quorate: interrupted, or changed by others meanwhile: comparing again");
+        }
+        plan = compare(client, state, way, options).await?;
+    }
+    bail!(
+        "{}: others change it all the time; {} left: stop them, and run this again",
+        way.to(),
+        sums(&plan)
+    )
+}
+
+fn sums(plan: &Plan) -> String {
+    let [create, change, delete] = plan.sums();
+    let mut text = format!("{create} to create, {change} to change, {delete} to delete");
+    if plan.lost_ephemerals > 0 {
+        text += &format!("; {} ephemeral nodes cannot come back", plan.lost_ephemerals);
+    }
+    if plan.kept_ephemerals > 0 {
+        text += &format!("; {} ephemeral nodes that are there stay", plan.kept_ephemerals);
+    }
+    text
+}

@@ -1,0 +1,88 @@
+//! A part of a tree, as a tree of its own that any server starts on.
+//!
+//! It has the nodes from a path on, those above it without their other children, what a server
+//! needs under `/zookeeper`, and the quotas of what it has.
+
+use crate::backup::snapshot::{State, TREE};
+use anyhow::{Result, ensure};
+use std::collections::BTreeSet;
+use tree::{Partial, Tree, TreeBuilder};
+use wire::{OwnerKind, validate_path};
+
+/// The state of the nodes from `top` on.
+///
+/// # Errors
+/// If there is no such node.
+pub(crate) fn select(state: &State, top: &str) -> Result<State> {
+    ensure!(validate_path(top).is_ok(), "{top:?} is no valid path");
+    let State { tree, zxid, is_exact, .. } = state;
+    ensure!(tree.find(top).is_some(), "{top}: there is no such node in the state after {zxid}");
+    let quotas = format!("{QUOTA_ROOT}{}", if top == "/" { "" } else { top });
+    let has_quotas = tree.find(&quotas).is_some();
+    let is_wanted = |path: &str| {
+        is_on_the_way(path, top)
+            || SERVERS_OWN.contains(&path)
+            || (has_quotas && is_on_the_way(path, &quotas))
+    };
+    let mut builder = TreeBuilder::new(TREE);
+    let mut walk = tree.begin_walk();
+    for (id, list) in &walk.acls {
+        builder.acl(*id, list.to_vec());
+    }
+    let (mut owners, mut outcome) = (BTreeSet::new(), Ok(()));
+    while tree.walk_next(&mut walk, usize::MAX, &mut |node| {
+        if is_wanted(&node.path) && outcome.is_ok() {
+            if let OwnerKind::Ephemeral(session) = TREE.owners.kind(node.stat.ephemeral_owner) {
+                owners.insert(session);
+            }
+            outcome = builder.node(&node);
+        }
+    }) {}
+    outcome?;
+    for (session, timeout_ms) in sessions_of(tree, &owners) {
+        builder.session(session, timeout_ms);
+    }
+    let partial = partial("", top);
+    Ok(State { tree: builder.finish(*zxid)?, zxid: *zxid, is_exact: *is_exact, partial })
+}
+
+/// The mark for a backup of `top` below a chroot; none if that is the whole tree.
+pub(crate) fn partial(chroot: &str, top: &str) -> Option<Partial> {
+    let is_whole = chroot.is_empty() && top == "/";
+    (!is_whole).then(|| Partial { chroot: chroot.to_owned(), top: top.to_owned() })
+}
+
+fn sessions_of<'a>(
+    tree: &'a Tree,
+    owners: &'a BTreeSet<base::SessionId>,
+) -> impl Iterator<Item = (base::SessionId, i32)> + 'a {
+    tree.sessions().filter(|(session, _)| owners.contains(session))
+}
+
+/// Whether a node is above `top`, `top` itself, or below it. The root's path is empty.
+fn is_on_the_way(path: &str, top: &str) -> bool {
+    is_below(path, top) || path.is_empty() || is_below(top, path)
+}
+
+/// Whether a path is `top` or below it.
+pub(crate) fn is_below(path: &str, top: &str) -> bool {
+    let rest = if top == "/" { Some("") } else { path.strip_prefix(top) };
+    rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+}
+
+const QUOTA_ROOT: &str = "/zookeeper/quota";
+const SERVERS_OWN: [&str; 3] = ["/zookeeper", "/zookeeper/config", QUOTA_ROOT];
+
+#[cfg(test)]
+mod tests {
+    use super::{is_below, is_on_the_way};
+
+    #[test]
+    fn a_name_that_begins_the_same_is_another_node() {
+        assert!(is_below("/a", "/a") && is_below("/a/b", "/a") && is_below("/a", "/"));
+        assert!(!is_below("/ab", "/a") && !is_below("/", "/a"));
+        let way = |path| is_on_the_way(path, "/a/b");
+        assert!(way("") && way("/a") && way("/a/b") && way("/a/b/c"));
+        assert!(!way("/a/c") && !way("/a/bc") && !way("/b"));
+    }
+}

@@ -1,0 +1,127 @@
+//! Finds whole transactions with wrong checksums, prints them, and corrects the checksums if asked
+//! to.
+//!
+//! A wrong checksum says that a bit in it or in its record is wrong, but not which one. A record
+//! can be kept if it ends where its length says, holds a transaction that can be decoded, and
+//! follows the one before it. Its content is printed, so that a person can judge it. The digests in
+//! the log show afterwards whether the tree is right (`inspect verify`).
+
+use crate::inspect::Verdict;
+use crate::inspect::backup::back_up;
+use crate::inspect::disk::Inspected;
+use crate::inspect::records::{Record, Records};
+use crate::inspect::repair::examine;
+use crate::inspect::txn_text::{self, Detail};
+use anyhow::{Context, Result, bail};
+use base::Zxid;
+use std::io::Write;
+use std::path::Path;
+use storage::{Disk, DiskFile};
+use wire::TxnRecord;
+
+/// The result of reading a log.
+pub(crate) struct Found {
+    /// Records with wrong checksums that can be kept.
+    pub(crate) wrong: Vec<Wrong>,
+    /// Why the reading ended early, if there was more damage than wrong checksums.
+    stopped: Option<String>,
+}
+
+/// A whole transaction with a wrong checksum.
+pub(crate) struct Wrong {
+    offset: u64,
+    /// The checksum that would be right.
+    checksum: u64,
+    /// The transaction, as `inspect log` prints it.
+    text: String,
+}
+
+impl Found {
+    /// Prints the transactions.
+    pub(crate) fn tell(&self, what: &str, out: &mut dyn Write) -> Result<()> {
+        for wrong in &self.wrong {
+            writeln!(out, "{what} - {}", wrong.text)?;
+        }
+        if let Some(why) = &self.stopped {
+            writeln!(out, "{why}")?;
+        }
+        Ok(())
+    }
+}
+
+/// Reads a log and looks for wrong checksums.
+///
+/// # Errors
+/// If the file cannot be read.
+pub(crate) fn find(path: &Path) -> Result<Found> {
+    let mut found = Found { wrong: Vec::new(), stopped: None };
+    let mut records = Records::from(path, Records::FIRST)?;
+    let mut last = None;
+    while let Some(record) = records.next_record()? {
+        match judge(&record, last) {
+            Ok((zxid, text)) => {
+                last = Some(zxid);
+                if !record.is_sealed {
+                    let Record { offset, checksum, .. } = record;
+                    found.wrong.push(Wrong { offset, checksum, text });
+                }
+            }
+            // A record with the right checksum is as it was written.
+            Err(_) if record.is_sealed => {}
+            Err(why) => {
+                let name = path.display();
+                found.stopped = Some(format!("{name}: at byte {}: {why}", record.offset));
+                break;
+            }
+        }
+    }
+    Ok(found)
+}
+
+/// Decides whether a record can be the next one of a log. Returns its zxid and its text, or why it
+/// cannot.
+fn judge(record: &Record, last: Option<Zxid>) -> Result<(Zxid, String), String> {
+    let txn = TxnRecord::decode(&record.payload)
+        .map_err(|error| format!("not only the checksum is wrong: {error}"))?;
+    let zxid = Zxid(txn.header.zxid);
+    let begins_epoch = |last: Zxid| zxid.epoch() > last.epoch() && zxid.counter() <= 1;
+    let follows = last.is_none_or(|last| zxid == last.next() || begins_epoch(last));
+    if !follows && !record.is_sealed {
+        let last = last.unwrap_or_default();
+        return Err(format!("not only the checksum is wrong: zxid {zxid} does not follow {last}"));
+    }
+    Ok((zxid, txn_text::line(&txn, Detail::Short)))
+}
+
+/// Corrects the checksums, after a backup.
+///
+/// # Errors
+/// If no checksum can be corrected although the log is damaged, or a file cannot be read or
+/// written.
+pub(crate) fn fix(path: &Path, backup: &Path, out: &mut dyn Write) -> Result<Verdict> {
+    let found = find(path)?;
+    if found.wrong.is_empty() {
+        if let Some(wound) = examine(path)? {
+            found.tell("CRC ERROR", out)?;
+            bail!("no checksum can be mended: {}", wound.text);
+        }
+        writeln!(out, "{}: nothing to repair", path.display())?;
+        return Ok(Verdict::Good);
+    }
+    back_up(path, backup)?;
+    writeln!(out, "copied to {}", backup.display())?;
+    let context = || path.display().to_string();
+    let mut file = Inspected::read_only().writable().open_rw(path).with_context(context)?;
+    for wrong in &found.wrong {
+        file.write_at(wrong.offset, &wrong.checksum.to_be_bytes()).with_context(context)?;
+    }
+    file.sync_data().with_context(context)?;
+    found.tell("CRC FIXED", out)?;
+    if let Some(wound) = examine(path)? {
+        writeln!(out, "{}", wound.text)?;
+        return Ok(Verdict::Bad);
+    }
+    let name = path.display();
+    writeln!(out, "{name}: {} checksums fixed; verify its directory", found.wrong.len())?;
+    Ok(Verdict::Good)
+}

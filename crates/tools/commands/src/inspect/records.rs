@@ -1,0 +1,97 @@
+//! Reads the records of a log even if their checksums are wrong. Printing what follows damage, and
+//! correcting checksums, need that.
+//!
+//! The server's reader stops at the first wrong checksum, and so do all other commands. This one
+//! follows the lengths of the records, as ZooKeeper's toolkit does, and ends where they lead to no
+//! record.
+
+use crate::inspect::disk::{Inspected, InspectedFile};
+use anyhow::{Context, Result};
+use std::path::{Path, PathBuf};
+use storage::{Disk, DiskFile, record_checksum};
+
+/// The records of one file, one after the other.
+#[derive(Debug)]
+pub(crate) struct Records {
+    path: PathBuf,
+    file: InspectedFile,
+    position: u64,
+    len: u64,
+}
+
+/// Bytes that have the length and the end of a record.
+#[derive(Debug)]
+pub(crate) struct Record {
+    /// The position of the record in the file. The checksum is its first field.
+    pub(crate) offset: u64,
+    pub(crate) payload: Vec<u8>,
+    /// The checksum that is right for the payload.
+    pub(crate) checksum: u64,
+    /// Whether the file has this checksum.
+    pub(crate) is_sealed: bool,
+}
+
+impl Records {
+    /// The records from `offset` on, where one must begin.
+    ///
+    /// # Errors
+    /// If the file cannot be read.
+    pub(crate) fn from(path: &Path, offset: u64) -> Result<Records> {
+        let file = Inspected::read_only().open(path).with_context(|| path.display().to_string())?;
+        let len = file.len()?;
+        Ok(Records { path: path.to_owned(), file, position: offset, len })
+    }
+
+    /// The position of the first record.
+    pub(crate) const FIRST: u64 = wire::SnapshotHeader::SIZE as u64;
+
+    /// The position of the next record, or where the last one ended.
+    pub(crate) fn position(&self) -> u64 {
+        self.position
+    }
+
+    /// The next record; `None` if the next bytes do not have the length and the end of one.
+    ///
+    /// # Errors
+    /// If the file cannot be read.
+    pub(crate) fn next_record(&mut self) -> Result<Option<Record>> {
+        let mut prefix = [0; PREFIX_SIZE];
+        if !self.read(self.position, &mut prefix)? {
+            return Ok(None);
+        }
+        let [c0, c1, c2, c3, c4, c5, c6, c7, length @ ..] = prefix;
+        let in_file = u64::from_be_bytes([c0, c1, c2, c3, c4, c5, c6, c7]);
+        let start = self.position + PREFIX_SIZE as u64;
+        let length = u64::try_from(i32::from_be_bytes(length)).unwrap_or(0);
+        if length == 0 || length >= self.len.saturating_sub(start) {
+            return Ok(None);
+        }
+        // The length is an i32, and was compared with the size of the file.
+        let mut payload = vec![0; length as usize + 1];
+        if !self.read(start, &mut payload)? || payload.pop() != Some(TRAILER) {
+            return Ok(None);
+        }
+        let offset = self.position;
+        self.position = start + length + 1;
+        let checksum = record_checksum(&payload);
+        Ok(Some(Record { offset, payload, checksum, is_sealed: checksum == in_file }))
+    }
+
+    /// Fills the buffer. Returns false if the file ends before.
+    fn read(&self, at: u64, buffer: &mut [u8]) -> Result<bool> {
+        let mut have = 0;
+        while have < buffer.len() {
+            let read = self.file.read_at(at + have as u64, &mut buffer[have..]);
+            match read.with_context(|| self.path.display().to_string())? {
+                0 => return Ok(false),
+                read => have += read,
+            }
+        }
+        Ok(true)
+    }
+}
+
+/// The checksum, a long, and the length, an int.
+const PREFIX_SIZE: usize = 12;
+/// The last byte of every record.
+const TRAILER: u8 = b'B';

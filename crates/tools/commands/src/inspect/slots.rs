@@ -1,0 +1,164 @@
+//! Explains the records of an engine with slots: terms, kinds, transactions and bases.
+//!
+//! A journal does not say which engine has written it: [`Votes`] recognises that of Paxos, and
+//! explains it. A record that cannot be read as a slot or a base is shown by its size. Source:
+//! `docs/internals/journal.md`.
+
+use crate::inspect::txn_text::{self, Detail};
+use crate::inspect::votes::{self, Votes};
+use base::{NodeId, Zxid};
+use broadcast::{ANNOUNCED, Base, Slot, SlotKind};
+use storage::journal::{Checkpoint, Record};
+use wire::quorum::OrderedRequest;
+use wire::{OpCode, TxnRecord};
+
+/// Reads records in their order, and counts them.
+#[derive(Debug, Default)]
+pub(crate) struct Slots {
+    /// The index of the last entry, or of the base before the first one.
+    last: Zxid,
+    sums: Sums,
+    votes: Votes,
+}
+
+/// Counts of the slots, with those that were cut later.
+#[derive(Debug, Default)]
+struct Sums {
+    empty: u64,
+    transactions: u64,
+    control: u64,
+    terms: Option<(u64, u64)>,
+    cut: u64,
+}
+
+impl Slots {
+    /// The meaning of a record; `None` if it does not belong to an engine with slots.
+    pub(crate) fn read(&mut self, record: &Record<'_>, detail: Detail) -> Option<String> {
+        if let Some(meaning) = self.votes.read(record, detail) {
+            return Some(meaning);
+        }
+        match record {
+            Record::Entry { at, bytes } => {
+                self.last = *at;
+                let slot = Slot::decode(at.0.cast_unsigned(), bytes)?;
+                self.sums.count(&slot);
+                Some(slot_line(&slot, detail))
+            }
+            Record::Truncate { to } => {
+                let cut = (self.last.0 - to.0).max(0);
+                self.last = self.last.min(*to);
+                self.sums.cut += cut.unsigned_abs();
+                Some(format!("to {}, {cut} void", to.0))
+            }
+            Record::Checkpoint { at, state } => {
+                self.last = self.last.max(*at);
+                Some(base_line(&Base::decode(at.0.cast_unsigned(), state)?))
+            }
+            Record::Text { name: ANNOUNCED, text: Some(text) } => {
+                let base = Base::from_text(text)?;
+                Some(format!("{ANNOUNCED}, a state on its way: {}", base_line(&base)))
+            }
+            Record::Text { .. }
+            | Record::Register { .. }
+            | Record::Mark { .. }
+            | Record::Successor { .. } => None,
+        }
+    }
+
+    /// The meaning of a record that a segment repeats, and that was counted before.
+    pub(crate) fn repeat(&mut self, record: &Record<'_>, detail: Detail) -> Option<String> {
+        self.votes.note(record);
+        Slots::default().read(record, detail)
+    }
+
+    /// How many entries hold nothing that their engine could read.
+    pub(crate) fn unreadable(&self) -> u64 {
+        self.votes.unreadable()
+    }
+
+    /// The counts as lines; empty if there was no slot. `member` is the one whose journal it is.
+    pub(crate) fn summary(&self, member: NodeId) -> Vec<String> {
+        let votes = self.votes.summary(member);
+        if !votes.is_empty() {
+            return votes;
+        }
+        let Sums { empty, transactions, control, terms, cut } = &self.sums;
+        let Some((first, last)) = terms else { return Vec::new() };
+        vec![
+            format!(
+                "Slots, void ones too: {transactions} transactions, {empty} empty, {control} control"
+            ),
+            format!("Terms: {first} to {last}"),
+            format!("Cut: {cut} slots"),
+        ]
+    }
+}
+
+impl Sums {
+    fn count(&mut self, slot: &Slot) {
+        match slot.kind {
+            SlotKind::Empty => self.empty += 1,
+            SlotKind::Item | SlotKind::Items => self.transactions += slot.entries().count() as u64,
+            SlotKind::Control => self.control += 1,
+        }
+        let (first, last) = self.terms.unwrap_or((slot.period, slot.period));
+        self.terms = Some((first.min(slot.period), last.max(slot.period)));
+    }
+}
+
+/// Where the log begins, if this checkpoint belongs to an engine with slots.
+pub(crate) fn base_of(checkpoint: &Checkpoint) -> Option<String> {
+    Base::decode(checkpoint.at.0.cast_unsigned(), &checkpoint.state).map(|base| base_line(&base))
+}
+
+fn slot_line(slot: &Slot, detail: Detail) -> String {
+    let Slot { index, period, at, kind, body } = slot;
+    let what = match kind {
+        SlotKind::Empty => format!("empty, zxid {at}"),
+        SlotKind::Control => format!("control, zxid {at}, {} bytes", body.len()),
+        SlotKind::Item => item_line(*at, body, detail),
+        SlotKind::Items => {
+            let lines = slot.entries().map(|(at, item)| item_line(at, item, detail));
+            lines.fold(format!("a batch up to zxid {at}"), |text, line| text + "\n  " + &line)
+        }
+    };
+    format!("{index}, term {period}, {what}")
+}
+
+/// What the service has proposed, for the order's position `at`.
+pub(crate) fn item_line(at: Zxid, item: &[u8], detail: Detail) -> String {
+    match TxnRecord::decode(item) {
+        Ok(txn) if txn.header.zxid == at.0 => txn_text::line(&txn, detail),
+        Ok(txn) => format!("at zxid {at}: {}", txn_text::line(&txn, detail)),
+        Err(error) => request_line(at, item).unwrap_or_else(|| {
+            format!("at zxid {at}: no transaction ({error}), {} bytes", item.len())
+        }),
+    }
+}
+
+/// An engine without a leader orders requests. What one does, its members find out when it is delivered.
+fn request_line(at: Zxid, item: &[u8]) -> Option<String> {
+    let (request, _) = OrderedRequest::decode(item).ok()?;
+    let OrderedRequest { member, session_id, cxid, op, body, .. } = request;
+    let op = match op {
+        OrderedRequest::SETTINGS => "Settings".to_owned(),
+        OrderedRequest::RECONFIG_WITHOUT_QUORUM | OrderedRequest::RECONFIG_DISABLED => {
+            "RefusedReconfig".to_owned()
+        }
+        _ => format!("{:?}", OpCode::from_number(op)?),
+    };
+    let bytes = body.len();
+    Some(format!(
+        "at zxid {at}: request {op} of session {session_id:#x}, cxid {cxid}, by member {member}, \
+         {bytes} bytes"
+    ))
+}
+
+fn base_line(base: &Base) -> String {
+    if let Some(line) = votes::base_line(base) {
+        return line;
+    }
+    let Base { index, period, at, configuration } = base;
+    let size = configuration.len();
+    format!("{index}, term {period}, zxid {at}, configuration of {size} bytes")
+}

@@ -1,0 +1,242 @@
+//! Journals of Paxos: one that the engine has written, and records that it refuses.
+
+use super::journal::{journal_of, transactions};
+use super::{flip, good, inspect, position_of, text};
+use crate::inspect::Verdict;
+use base::{Machine, NodeId, Rng, Time, Zxid};
+use broadcast::{
+    ANNOUNCED, Base, Context, Input, Item, Log, Output, Proposal, Record, Slot, SlotKind, View,
+};
+use bytes::Bytes;
+use paxos::{CHOSEN, Config, Configuration, Paxos};
+use std::collections::VecDeque;
+use std::path::PathBuf;
+use storage::journal::Record as Written;
+
+fn members(voters: &[u64], learners: &[u64]) -> Configuration {
+    let of = |ids: &[u64]| ids.iter().map(|id| (NodeId(*id), [].into())).collect::<Vec<_>>();
+    Configuration::new(of(voters), of(learners)).unwrap()
+}
+
+/// The records of a member that is the only voter. It leads, writes the items, and crashes before it
+/// has noted that they are chosen. Then it starts again. A lone voter never changes the size of its
+/// quorums, so that vote is made by hand.
+fn records(items: &[(Zxid, Item)]) -> Vec<Record> {
+    let config = Config::new(NodeId(3), 1, members(&[3], &[4]));
+    let mut records = Vec::new();
+    live(
+        config.clone(),
+        items,
+        &mut records,
+        |record| matches!(record, Record::Slot(slot) if Some(slot.at) == items.last().map(|(at, _)| *at)),
+    );
+    live(config, &[], &mut records, |record| {
+        matches!(record, Record::Register { name: CHOSEN, .. })
+    });
+    let Some(Record::Register { value: chosen, .. }) = records.pop() else { unreachable!() };
+    let last = found(&records).slots.pop().unwrap();
+    let ballot_and_slot = [2, 3, chosen + 1].map(i64::to_le_bytes).concat();
+    let one_accepts = [&[2][..], &last.at.0.to_le_bytes(), &[2, 0, 0, 0, 1, 0]].concat();
+    let body = [ballot_and_slot, one_accepts].concat().into();
+    records.push(Record::Slot(Slot { index: last.index + 1, body, ..last }));
+    records.push(Record::Register { name: CHOSEN, value: chosen + 1 });
+    records
+}
+
+/// Runs the member up to the record that is its last.
+fn live(
+    config: Config,
+    items: &[(Zxid, Item)],
+    records: &mut Vec<Record>,
+    is_last: impl Fn(&Record) -> bool,
+) {
+    let (mut now, mut out, mut inputs) = (Time::ZERO, Vec::new(), VecDeque::new());
+    let durable = found(records).into();
+    let mut engine = Paxos::recover(config, durable, Rng::new(1), now, &mut out).unwrap();
+    loop {
+        for output in out.drain(..) {
+            #[expect(clippy::wildcard_enum_match_arm, reason = "it is alone, and has no clients")]
+            match output {
+                Output::Persist { lsn, record } => {
+                    inputs.push_back(Input::Durable { upto: lsn });
+                    records.push(record);
+                    if records.last().is_some_and(&is_last) {
+                        return;
+                    }
+                }
+                Output::View(View::Primary { .. }) => {
+                    let propose = |(at, item): &(Zxid, Item)| Proposal {
+                        context: Context(0),
+                        at: *at,
+                        item: item.clone(),
+                    };
+                    inputs.push_back(Input::Proposed(items.iter().map(propose).collect()));
+                }
+                _ => {}
+            }
+        }
+        let input = inputs.pop_front().unwrap_or_else(|| {
+            now = engine.deadline().unwrap();
+            assert!(now < Time(60_000_000_000), "it leads long before that");
+            Input::TimerExpired
+        });
+        engine.handle(now, input, &mut out);
+    }
+}
+
+/// What a start finds of these records.
+fn found(records: &[Record]) -> Log {
+    let mut log = Log::default();
+    for record in records {
+        #[expect(clippy::wildcard_enum_match_arm, reason = "an engine that is alone writes these")]
+        match record {
+            Record::Register { name, value } => {
+                log.registers.insert((*name).to_owned(), *value);
+            }
+            Record::Base(base) => log.base = Some(base.clone()),
+            Record::Slot(slot) => log.slots.push(slot.clone()),
+            other => panic!("{other:?}"),
+        }
+    }
+    log
+}
+
+/// A journal of these records, as a host writes them, and its first segment.
+fn journal(records: &[Record]) -> (tempfile::TempDir, PathBuf) {
+    let mut bytes = vec![Vec::new(); records.len()];
+    let written = records.iter().zip(&mut bytes).map(|(record, bytes)| {
+        #[expect(clippy::wildcard_enum_match_arm, reason = "Paxos writes no others")]
+        match record {
+            Record::Register { name, value } => Written::Register { name, value: *value },
+            Record::Slot(slot) => {
+                slot.encode(bytes);
+                Written::Entry { at: Zxid(slot.index.cast_signed()), bytes }
+            }
+            Record::Base(base) => {
+                *bytes = base.encode();
+                Written::Checkpoint { at: Zxid(base.index.cast_signed()), state: bytes }
+            }
+            Record::Announced(base) => {
+                *bytes = base.to_text().into_bytes();
+                let text = std::str::from_utf8(bytes).unwrap();
+                Written::Text { name: ANNOUNCED, text: Some(text) }
+            }
+            other => panic!("{other:?}"),
+        }
+    });
+    journal_of(&written.collect::<Vec<_>>())
+}
+
+/// What is printed of each record, without its place in the file, and without marks.
+fn meanings(printed: &str) -> String {
+    let lines = printed.lines().filter(|line| !line.contains(" mark ")).map(|line| {
+        let is_record = line.starts_with("journal.");
+        if is_record { line.splitn(4, ' ').nth(3).unwrap() } else { line }
+    });
+    lines.map(|line| format!("{line}\n")).collect()
+}
+
+#[test]
+fn votes_are_told_slot_by_slot() {
+    let (dir, _) = journal(&records(&transactions(2)));
+    let printed = meanings(&good(&["journal", text(dir.path())]));
+    let golden = "\
+checkpoint 0, behind slot 0, zxid 0x0, voters 3, of which 1 accept a value, learners 4
+register round = 1
+register node = 3, promised ballot 1.3
+entry 1, votes in ballot 1.3
+  slot 1: no-op, zxid 0x0
+entry 2, votes in ballot 1.3
+  slot 2: 11/20/26, 6:37:24 PM UTC session 0x1000020a4a80000 cxid 0x0 zxid 0x1 createSession 10000
+  slot 3: 11/20/26, 6:37:24 PM UTC session 0x1000020a4a80000 cxid 0x1 zxid 0x2 create /a,hello,[31,s{'world,'anyone}],false,1
+register round = 2, promised ballot 2.3
+entry 3, votes in ballot 2.3
+  slot 1, proposed in 1.3: no-op, zxid 0x0
+  slot 2, proposed in 1.3: 11/20/26, 6:37:24 PM UTC session 0x1000020a4a80000 cxid 0x0 zxid 0x1 createSession 10000
+  slot 3, proposed in 1.3: 11/20/26, 6:37:24 PM UTC session 0x1000020a4a80000 cxid 0x1 zxid 0x2 create /a,hello,[31,s{'world,'anyone}],false,1
+entry 4, votes in ballot 2.3
+  slot 4: no-op, zxid 0x2
+entry 5, votes in ballot 2.3
+  slot 5: 1 accept a value from now on, zxid 0x2
+register chosen = 5, all up to slot 5 is chosen
+1 segments, the records end in journal.0000000000000001 at byte 1288
+";
+    assert_eq!(printed, golden);
+}
+
+#[test]
+fn votes_are_summed_up() {
+    let (dir, _) = journal(&records(&transactions(2)));
+    let printed = good(&["journal", "--summary", text(dir.path())]);
+    let golden = "\
+Votes, replaced ones too: 4 transactions, 3 no-ops, 1 sizes of quorums
+Slots: 1 to 5, chosen at least to 5
+Ballots: 1.3 to 2.3
+Voted again: 3 slots
+Promises: 2, of which 2 for its own ballots
+Promised: 2.3
+Checkpoint: 0, behind slot 0, zxid 0x0, voters 3, of which 1 accept a value, learners 4
+";
+    assert!(printed.contains(golden), "{printed}");
+}
+
+#[test]
+fn what_a_segment_repeats_is_not_counted_again() {
+    let (dir, _) = journal(&records(&transactions(24)));
+    assert!(good(&["journal", text(dir.path())]).contains(" register round = 2 (repeated)\n"));
+    let printed = good(&["journal", "--summary", text(dir.path())]);
+    assert!(printed.contains("\nPromises: 2, of which 2 for its own ballots\n"), "{printed}");
+}
+
+/// A record of votes with this body.
+fn entry(index: u64, kind: SlotKind, body: &[u8]) -> Record {
+    let body = Bytes::copy_from_slice(body);
+    Record::Slot(Slot { index, period: 1, at: Zxid(0), kind, body })
+}
+
+#[test]
+fn a_state_on_its_way_is_told_by_its_slot_and_members() {
+    let configuration = paxos::beginning(members(&[1, 2, 3], &[]));
+    let base = Base { index: 1, period: 0, at: Zxid(7), configuration };
+    let mut records = records(&transactions(1));
+    let index = found(&records).slots.len() as u64 + 1;
+    let base = Base { index, ..base };
+    records.extend([entry(index, SlotKind::Empty, b""), Record::Announced(base.clone())]);
+    records.push(Record::Base(base));
+    let (dir, _) = journal(&records);
+    let printed = meanings(&good(&["journal", text(dir.path())]));
+    let golden = "
+entry 6, no votes: the log begins anew behind it
+text announced, a state on its way: 6, behind slot 1, zxid 0x7, voters 1,2,3, of which 2 accept a value
+checkpoint 6, behind slot 1, zxid 0x7, voters 1,2,3, of which 2 accept a value
+";
+    assert!(printed.contains(golden), "{printed}");
+}
+
+#[test]
+fn entries_that_hold_no_votes_are_told_apart() {
+    let mut records = records(&transactions(1));
+    let next = found(&records).slots.len() as u64 + 1;
+    records.push(entry(next, SlotKind::Control, b"cut"));
+    records.push(entry(next + 1, SlotKind::Item, b"an item"));
+    let (dir, _) = journal(&records);
+    let (verdict, printed) = inspect(&["journal", text(dir.path())]);
+    assert_eq!(verdict, Ok(Verdict::Bad));
+    for line in [
+        " entry 6, no votes (it is shorter than its fields), 20 bytes\n",
+        " entry 7, no votes (it is of another kind), 24 bytes\n",
+        "\n2 entries hold no votes: a member that needs them does not start\n",
+    ] {
+        assert!(printed.contains(line), "{line} in {printed}");
+    }
+}
+
+#[test]
+fn votes_before_damage_are_still_told() {
+    let (dir, path) = journal(&records(&transactions(2)));
+    flip(&path, position_of(&path, b"/a"));
+    let (verdict, printed) = inspect(&["journal", text(dir.path())]);
+    assert!(verdict.unwrap_err().contains("checksum mismatch at byte "));
+    assert!(printed.ends_with("Stopped at damage.\n"), "{printed}");
+    assert!(printed.contains("no-op"), "{printed}");
+}

@@ -1,0 +1,212 @@
+//! Explains the journal of Paxos: promises, votes slot by slot, and where the log begins.
+//!
+//! It is known by its first record, or by what the first segment that is left repeats: a base that
+//! names a slot, or the round of a promise. From then on an entry that holds no votes counts as
+//! damage, since a member refuses it. Source: `docs/internals/journal.md`.
+
+use crate::inspect::slots::item_line;
+use crate::inspect::txn_text::Detail;
+use base::NodeId;
+use broadcast::{Base, Slot, SlotKind};
+use paxos::{Ballot, CHOSEN, Mark, NODE, Payload, ROUND, Run, Value};
+use std::fmt::Write;
+use storage::journal::Record;
+
+/// Reads records in their order, and counts them.
+#[derive(Debug, Default)]
+pub(crate) struct Votes {
+    /// Whether Paxos has written this journal.
+    is_recognised: bool,
+    /// The registers of the promise, as they are now.
+    promised: Ballot,
+    chosen: i64,
+    sums: Sums,
+}
+
+#[derive(Debug, Default)]
+struct Sums {
+    transactions: u64,
+    no_ops: u64,
+    sizes: u64,
+    /// Votes for slots that had one.
+    again: u64,
+    slots: Option<(u64, u64)>,
+    ballots: Option<(Ballot, Ballot)>,
+    /// The ballots that were promised.
+    promises: Vec<Ballot>,
+    /// Whether the last promise has its round, and may get a proposer with the next record.
+    is_begun: bool,
+    unreadable: u64,
+}
+
+impl Votes {
+    /// The meaning of a record; `None` if it is not Paxos', or says all by itself.
+    pub(crate) fn read(&mut self, record: &Record<'_>, detail: Detail) -> Option<String> {
+        self.note(record);
+        if !self.is_recognised {
+            return None;
+        }
+        match record {
+            Record::Entry { at, bytes } => {
+                let index = at.0.cast_unsigned();
+                Some(format!("{index}, {}", self.entry(index, bytes, detail)))
+            }
+            Record::Register { name, value } => {
+                let meaning = match *name {
+                    ROUND | NODE => self.promise(*name == ROUND)?,
+                    CHOSEN => format!("all up to slot {value} is chosen"),
+                    _ => return None,
+                };
+                Some(format!("{name} = {value}, {meaning}"))
+            }
+            Record::Truncate { .. }
+            | Record::Checkpoint { .. }
+            | Record::Text { .. }
+            | Record::Mark { .. }
+            | Record::Successor { .. } => None,
+        }
+    }
+
+    /// Takes note of a record that was counted before.
+    pub(crate) fn note(&mut self, record: &Record<'_>) {
+        match record {
+            Record::Checkpoint { at, state } => {
+                let base = Base::decode(at.0.cast_unsigned(), state);
+                self.is_recognised |= base.is_some_and(|base| Mark::decode(&base).is_ok());
+            }
+            Record::Register { name: ROUND, value } => {
+                (self.is_recognised, self.promised.round) = (true, value.cast_unsigned());
+            }
+            Record::Register { name: NODE, value } => {
+                self.promised.node = NodeId(value.cast_unsigned());
+            }
+            Record::Register { name: CHOSEN, value } => self.chosen = *value,
+            Record::Register { .. }
+            | Record::Entry { .. }
+            | Record::Truncate { .. }
+            | Record::Text { .. }
+            | Record::Mark { .. }
+            | Record::Successor { .. } => {}
+        }
+    }
+
+    /// How many entries hold no votes.
+    pub(crate) fn unreadable(&self) -> u64 {
+        self.sums.unreadable
+    }
+
+    /// A register of the promise was written. A new round is written first; the proposer follows if
+    /// it is another one than before.
+    fn promise(&mut self, is_round: bool) -> Option<String> {
+        let Sums { promises, is_begun, .. } = &mut self.sums;
+        if std::mem::replace(is_begun, is_round) && !is_round {
+            promises.pop();
+        }
+        promises.push(self.promised);
+        let is_whole = self.promised.node.0 > 0;
+        is_whole.then(|| format!("promised ballot {}", self.promised))
+    }
+
+    fn entry(&mut self, index: u64, bytes: &[u8], detail: Detail) -> String {
+        self.sums.is_begun = false;
+        let read = match Slot::decode(index, bytes) {
+            Some(Slot { kind: SlotKind::Empty, .. }) => {
+                return "no votes: the log begins anew behind it".to_owned();
+            }
+            Some(Slot { kind: SlotKind::Control, body, .. }) => Run::read(&body),
+            Some(Slot { kind: SlotKind::Item | SlotKind::Items, .. }) | None => {
+                Err("it is of another kind")
+            }
+        };
+        match read {
+            Ok(run) => {
+                self.sums.count(&run);
+                run_lines(&run, detail)
+            }
+            Err(error) => {
+                self.sums.unreadable += 1;
+                format!("no votes ({error}), {} bytes", bytes.len())
+            }
+        }
+    }
+
+    /// The counts as lines; empty if Paxos did not write this.
+    pub(crate) fn summary(&self, member: NodeId) -> Vec<String> {
+        if !self.is_recognised {
+            return Vec::new();
+        }
+        let Sums { transactions, no_ops, sizes, again, slots, ballots, promises, .. } = &self.sums;
+        let mut lines = vec![format!(
+            "Votes, replaced ones too: {transactions} transactions, {no_ops} no-ops, {sizes} sizes \
+             of quorums"
+        )];
+        if let (Some((first, last)), Some((lowest, highest))) = (slots, ballots) {
+            lines.push(format!("Slots: {first} to {last}, chosen at least to {}", self.chosen));
+            lines.push(format!("Ballots: {lowest} to {highest}"));
+        }
+        let own = promises.iter().filter(|ballot| ballot.node == member).count();
+        lines.push(format!("Voted again: {again} slots"));
+        lines.push(format!("Promises: {}, of which {own} for its own ballots", promises.len()));
+        if self.promised != Ballot::ZERO {
+            lines.push(format!("Promised: {}", self.promised));
+        }
+        lines
+    }
+}
+
+impl Sums {
+    fn count(&mut self, run: &Run) {
+        if run.last() < run.first {
+            return;
+        }
+        for (_, value) in run.values() {
+            match value.payload {
+                Payload::NoOp => self.no_ops += 1,
+                Payload::Item(_) => self.transactions += 1,
+                Payload::Quorum(_) => self.sizes += 1,
+            }
+        }
+        let (first, last) = self.slots.unwrap_or((run.first, run.first - 1));
+        // The log has no gap, so up to the last slot each had a vote, or came with a state.
+        self.again += (last.min(run.last()) + 1).saturating_sub(run.first);
+        self.slots = Some((first.min(run.first), last.max(run.last())));
+        let (lowest, highest) = self.ballots.unwrap_or((run.ballot, run.ballot));
+        self.ballots = Some((lowest.min(run.ballot), highest.max(run.ballot)));
+    }
+}
+
+/// The votes of a record, a line for each.
+fn run_lines(run: &Run, detail: Detail) -> String {
+    let mut text = format!("votes in ballot {}", run.ballot);
+    for (slot, Value { origin, at, payload }) in run.values() {
+        let what = match payload {
+            Payload::NoOp => format!("no-op, zxid {at}"),
+            Payload::Item(item) => item_line(at, &item, detail),
+            Payload::Quorum(0) => format!("a majority accepts a value from now on, zxid {at}"),
+            Payload::Quorum(size) => format!("{size} accept a value from now on, zxid {at}"),
+        };
+        let is_first = origin == run.ballot;
+        let first = if is_first { String::new() } else { format!(", proposed in {origin}") };
+        let _ = write!(text, "\n  slot {slot}{first}: {what}"); // a String takes all
+    }
+    text
+}
+
+/// Where the log begins, if this base is Paxos'.
+pub(crate) fn base_line(base: &Base) -> Option<String> {
+    let (Mark { slot, place }, members) = Mark::decode(base).ok()?;
+    let ids = |ids: &mut dyn Iterator<Item = NodeId>| -> String {
+        let ids: Vec<String> = ids.map(|id| id.0.to_string()).collect();
+        ids.join(",")
+    };
+    let (index, at) = (base.index, place.at);
+    let origin = place.origin.map_or_else(String::new, |ballot| format!(", proposed in {ballot}"));
+    let voters = ids(&mut members.configuration.voters());
+    let learners = Some(ids(&mut members.configuration.learners())).filter(|ids| !ids.is_empty());
+    let learners = learners.map_or_else(String::new, |ids| format!(", learners {ids}"));
+    let accept = members.accept_size();
+    Some(format!(
+        "{index}, behind slot {slot}{origin}, zxid {at}, voters {voters}, of which {accept} accept a \
+         value{learners}"
+    ))
+}

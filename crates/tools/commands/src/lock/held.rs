@@ -1,0 +1,138 @@
+//! `quorate held`: the two hidden steps between `quorate lock` and its command.
+//!
+//! The first is a supervisor. It outlives a `kill -9` of `quorate lock`, adopts the orphans of the
+//! command, and can therefore end the whole process tree. The second asks the kernel for SIGTERM
+//! should the supervisor die too, and then becomes the command.
+
+use crate::lock::FAILED;
+use crate::lock::child::{KILL_NOW, STOP, exit_code, held};
+use crate::lock::processes::signal_descendants;
+use crate::lock::run::{Signals, on_runtime};
+use anyhow::{Context, Result};
+use clap::Args;
+use rustix::io::Errno;
+use rustix::process::{
+    Pid, Signal, WaitOptions, getpgid, getpid, getppid, kill_process, kill_process_group,
+    set_child_subreaper, set_parent_process_death_signal, wait,
+};
+use std::ffi::OsString;
+use std::io::{ErrorKind, IsTerminal};
+use std::os::unix::process::{CommandExt, ExitStatusExt};
+use std::process::{Command, ExitStatus};
+use std::time::Duration;
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
+use tokio::time::{Instant, timeout};
+
+/// Runs a command that ends with its parent.
+#[derive(Debug, Args)]
+pub struct Held {
+    /// The process that started this one
+    parent: i32,
+    /// Supervise the command, and give it so many milliseconds to end
+    #[arg(long)]
+    grace_ms: Option<u64>,
+    #[arg(last = true, required = true)]
+    command: Vec<OsString>,
+}
+
+impl Held {
+    /// Returns the command's exit code, or the one that says why it did not run.
+    pub(crate) fn run(&self) -> Result<u8> {
+        if let Some(grace_ms) = self.grace_ms {
+            return on_runtime(self.supervise(Duration::from_millis(grace_ms)));
+        }
+        self.follow_parent(Signal::TERM)?;
+        let [program, words @ ..] = &self.command[..] else { return Ok(NOT_FOUND) };
+        let error = Command::new(program).args(words).exec();
+        eprintln!("quorate: {}: {error}", program.display());
+        Ok(if error.kind() == ErrorKind::NotFound { NOT_FOUND } else { NOT_EXECUTABLE })
+    }
+
+    fn follow_parent(&self, signal: Signal) -> Result<Pid> {
+        set_parent_process_death_signal(Some(signal))?;
+        // The parent may have died before that.
+        getppid().filter(|pid| pid.as_raw_pid() == self.parent).context("the holder has ended")
+    }
+
+    async fn supervise(&self, grace: Duration) -> Result<u8> {
+        let mut signals = Signals::take()?;
+        let mut stop = signal(SignalKind::from_raw(STOP.as_raw()))?;
+        let mut kill_now = signal(SignalKind::from_raw(KILL_NOW.as_raw()))?;
+        let parent = self.follow_parent(STOP)?;
+        set_child_subreaper(Some(getpid()))?;
+        // Only the terminal's foreground group may read from it, and that is the parent's.
+        let has_group = !std::io::stdin().is_terminal();
+        let group = if has_group { 0 } else { getpgid(Some(parent))?.as_raw_pid() };
+        let process = held(&[], &self.command).process_group(group).spawn();
+        let pid = Pid::from_child(&process.context("starting the command")?);
+        let mut exits = reap(pid);
+        let mut is_stopping = false;
+        let code = loop {
+            tokio::select! {
+                code = exits.recv() => break code.unwrap_or(FAILED),
+                _ = stop.recv() => {
+                    is_stopping = true;
+                    break FAILED;
+                }
+                signal = signals.next() => {
+                    is_stopping |= signal != Signal::HUP;
+                    let send = if has_group { kill_process_group } else { kill_process };
+                    let _ = send(pid, signal); // it may have ended meanwhile
+                }
+            }
+        };
+        if is_stopping {
+            signal_descendants(Signal::TERM);
+            tokio::select! {
+                _ = timeout(grace, all_gone(&mut exits)) => {}
+                _ = kill_now.recv() => {}
+            }
+            kill_all(&mut exits).await;
+        }
+        Ok(code)
+    }
+}
+
+/// Reaps all children, adopted ones too. The channel gets the exit code of `command`, and closes
+/// when no child is left.
+fn reap(command: Pid) -> UnboundedReceiver<u8> {
+    let (sender, exits) = unbounded_channel();
+    std::thread::spawn(move || {
+        loop {
+            match wait(WaitOptions::empty()) {
+                Ok(Some((pid, status))) if pid == command => {
+                    let _ = sender.send(exit_code(ExitStatus::from_raw(status.as_raw())));
+                }
+                Ok(_) | Err(Errno::INTR) => {}
+                Err(_) => return,
+            }
+        }
+    });
+    exits
+}
+
+async fn all_gone(exits: &mut UnboundedReceiver<u8>) {
+    while exits.recv().await.is_some() {}
+}
+
+/// Kills again and again, because a process may fork between the listing and the signal.
+async fn kill_all(exits: &mut UnboundedReceiver<u8>) {
+    let deadline = Instant::now() + KILL_TIME_MAX;
+    loop {
+        let pids = signal_descendants(Signal::KILL);
+        if timeout(KILL_INTERVAL, all_gone(exits)).await.is_ok() {
+            return;
+        }
+        if Instant::now() >= deadline {
+            return eprintln!("quorate: cannot kill these processes of the command: {pids:?}");
+        }
+    }
+}
+
+/// The codes of shells for a command that is missing, or cannot be run.
+const NOT_FOUND: u8 = 127;
+const NOT_EXECUTABLE: u8 = 126;
+const KILL_INTERVAL: Duration = Duration::from_millis(20);
+/// Processes of another user, and those that wait for a dead disk, never go.
+const KILL_TIME_MAX: Duration = Duration::from_secs(10);

@@ -1,0 +1,234 @@
+//! Takes the lock, and runs the command as long as it is held.
+
+use crate::lock::child::Child;
+use crate::lock::{BUSY, Elect, FAILED, Line, Lock, Work};
+use anyhow::{Context, Result, ensure};
+use quorate_client::{Client, Contender, Error, Guard, Status};
+use rustix::process::Signal;
+use std::time::Duration;
+use tokio::signal::unix::{self, SignalKind, signal};
+use tokio::time::{Instant, timeout};
+
+pub(crate) fn lock(arguments: &Lock) -> Result<u8> {
+    on_runtime(async {
+        let mut signals = Signals::take()?;
+        let Lock { line, wait, tries, shared, work } = arguments;
+        let wait = if *tries { Some(Duration::ZERO) } else { *wait };
+        let begun = Instant::now();
+        let client = line.connect(wait.filter(|wait| !wait.is_zero()), &mut signals).await?;
+        let Some(client) = client else { return Ok(INTERRUPTED) };
+        let lock = if *shared { client.read_lock(&line.path) } else { client.lock(&line.path) };
+        let lock = lock.layout(line.layout.layout()).owner(line.owner());
+        let outcome = async {
+            let taken = tokio::select! {
+                taken = take(&lock, wait, begun) => taken,
+                () = cut_off(&client) => Err(Error::Unreachable),
+                _ = signals.next() => return Ok(INTERRUPTED),
+            };
+            if let Some(guard) = taken.with_context(|| line.path.clone())? {
+                return hold(&client, guard, work, &mut signals).await;
+            }
+            ensure!(client.status().is_connected(), "{}: {}", line.path, Error::Unreachable);
+            let contenders = timeout(ANSWER_TIME, lock.contenders()).await;
+            let holder = contenders.ok().and_then(|all| all.ok()?.into_iter().next());
+            eprintln!("quorate: {} is held{}", line.path, about(holder));
+            Ok(BUSY)
+        };
+        let outcome = outcome.await;
+        close(client).await;
+        outcome
+    })
+}
+
+async fn take(
+    lock: &quorate_client::Lock,
+    wait: Option<Duration>,
+    begun: Instant,
+) -> Result<Option<Guard>, Error> {
+    match wait {
+        None => lock.take().await.map(Some),
+        Some(Duration::ZERO) => lock.try_take().await,
+        Some(wait) => lock.take_within(wait.saturating_sub(begun.elapsed())).await,
+    }
+}
+
+/// Ends when the client has had no server for a whole session timeout.
+async fn cut_off(client: &Client) {
+    let mut status = client.subscribe();
+    while status.wait_for(|status| !status.is_connected()).await.is_ok() {
+        let limit = client.status().session_timeout;
+        if timeout(limit, status.wait_for(Status::is_connected)).await.is_err() {
+            return;
+        }
+    }
+    // The session is over, and its calls say why.
+    std::future::pending().await
+}
+
+/// Without an answer, the session ends by its timeout.
+async fn close(client: Client) {
+    let _ = timeout(ANSWER_TIME, client.close()).await;
+}
+
+/// Who has the lock, as far as that is known.
+fn about(holder: Option<Contender>) -> String {
+    let Some(holder) = holder else { return String::new() };
+    let owner = String::from_utf8_lossy(&holder.owner).into_owned();
+    let owner = if owner.is_empty() { holder.path } else { owner.escape_debug().to_string() };
+    format!(" by {owner}")
+}
+
+/// Leads again and again, until a signal comes.
+pub(crate) fn elect(arguments: &Elect) -> Result<u8> {
+    on_runtime(async {
+        let mut signals = Signals::take()?;
+        let Elect { line, work } = arguments;
+        let mut pause = PAUSE.0;
+        loop {
+            let begun = Instant::now();
+            match lead(line, work, &mut signals).await {
+                Ok(Some(code)) => return Ok(code),
+                Ok(None) => {}
+                Err(error) => eprintln!("quorate: {error:#}"),
+            }
+            // A command that ends at once must not keep the machines busy.
+            pause = if begun.elapsed() > PAUSE.1 { PAUSE.0 } else { (2 * pause).min(PAUSE.1) };
+            tokio::select! {
+                () = tokio::time::sleep(pause) => {}
+                _ = signals.next() => return Ok(INTERRUPTED),
+            }
+        }
+    })
+}
+
+/// Leads once. Returns the exit code if a signal has ended it.
+async fn lead(line: &Line, work: &Work, signals: &mut Signals) -> Result<Option<u8>> {
+    let Some(client) = line.connect(None, signals).await? else { return Ok(Some(INTERRUPTED)) };
+    let leadership = client.leadership(&line.path).layout(line.layout.layout()).owner(line.owner());
+    let taken = tokio::select! {
+        taken = leadership.take() => Some(taken.with_context(|| line.path.clone())?),
+        _ = signals.next() => None,
+    };
+    let Some(guard) = taken else {
+        close(client).await;
+        return Ok(Some(INTERRUPTED));
+    };
+    eprintln!("quorate: leading {} with token {}", line.path, guard.token());
+    let code = hold(&client, guard, work, signals).await?;
+    close(client).await;
+    if signals.came {
+        return Ok(Some(code));
+    }
+    eprintln!("quorate: the command has ended with {code}: others may lead now");
+    Ok(None)
+}
+
+/// Runs the command until it ends, the lock is lost, or a signal comes. Then the lock is given back,
+/// and not before the command is gone.
+async fn hold(client: &Client, guard: Guard, work: &Work, signals: &mut Signals) -> Result<u8> {
+    let session_timeout = client.status().session_timeout;
+    // The margin is the time for killing.
+    let (grace, margin) = (work.grace(session_timeout), session_timeout / 20);
+    let mut child = Child::start(&work.command, guard.token(), grace)?;
+    let ending = loop {
+        tokio::select! {
+            code = child.end() => break Ok(code?),
+            loss = guard.lost() => break Err(loss.to_string()),
+            () = runs_out(&guard, grace + margin) => {
+                break Err("no server was heard in time".to_owned());
+            }
+            signal = signals.next() => child.signal(signal),
+        }
+    };
+    let code = match ending {
+        Ok(code) => code,
+        Err(reason) => {
+            eprintln!("quorate: ending the command: {reason}");
+            child.stop(guard.certain_for().saturating_sub(margin)).await?;
+            return Ok(FAILED);
+        }
+    };
+    // After that time, the session's timeout frees the lock just as well.
+    let limit = if signals.came { ANSWER_TIME } else { guard.certain_for() };
+    tokio::select! {
+        released = timeout(limit, guard.release()) => released.unwrap_or(Ok(()))?,
+        _ = signals.next() => {}
+    }
+    Ok(code)
+}
+
+/// Ends when the session is certain to last for no more than `reserve`.
+async fn runs_out(guard: &Guard, reserve: Duration) {
+    while let Some(time) = guard.certain_for().checked_sub(reserve) {
+        // Timers pause while the machine is suspended, and the session does not.
+        tokio::time::sleep(time.min(Duration::from_secs(1))).await;
+    }
+}
+
+impl Line {
+    /// A session; `None` if a signal came first.
+    async fn connect(
+        &self,
+        limit: Option<Duration>,
+        signals: &mut Signals,
+    ) -> Result<Option<Client>> {
+        let limit = limit.unwrap_or(Duration::MAX).min(self.access.timeout());
+        let connect = self.access.builder(&self.server)?.connect_timeout(limit).connect();
+        tokio::select! {
+            client = connect => Ok(Some(client.with_context(|| self.server.clone())?)),
+            _ = signals.next() => Ok(None),
+        }
+    }
+
+    fn owner(&self) -> String {
+        let host = rustix::system::uname();
+        let host = host.nodename().to_string_lossy();
+        self.owner.clone().unwrap_or_else(|| format!("{host} {}", std::process::id()))
+    }
+}
+
+/// The signals that ask this process to end. The command gets them, and the lock is given back after
+/// it.
+pub(crate) struct Signals {
+    terminate: unix::Signal,
+    interrupt: unix::Signal,
+    hangup: unix::Signal,
+    /// Whether one has come.
+    came: bool,
+}
+
+impl Signals {
+    pub(crate) fn take() -> Result<Signals> {
+        Ok(Signals {
+            terminate: signal(SignalKind::terminate())?,
+            interrupt: signal(SignalKind::interrupt())?,
+            hangup: signal(SignalKind::hangup())?,
+            came: false,
+        })
+    }
+
+    pub(crate) async fn next(&mut self) -> Signal {
+        let signal = tokio::select! {
+            _ = self.terminate.recv() => Signal::TERM,
+            _ = self.interrupt.recv() => Signal::INT,
+            _ = self.hangup.recv() => Signal::HUP,
+        };
+        self.came = true;
+        signal
+    }
+}
+
+pub(crate) fn on_runtime<T>(work: impl Future<Output = Result<T>>) -> Result<T> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let outcome = runtime.block_on(work);
+    // A DNS lookup may still be blocked.
+    runtime.shutdown_background();
+    outcome
+}
+
+/// The exit code of a process that SIGINT has ended, as shells give it.
+const INTERRUPTED: u8 = 130;
+/// How long an exit waits for an answer that it can do without.
+const ANSWER_TIME: Duration = Duration::from_secs(2);
+/// The shortest and the longest pause before this one tries to lead again.
+const PAUSE: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(30));

@@ -1,0 +1,228 @@
+//! The state of the shell: its session and its history. Runs one line at a time.
+
+use crate::shell::command::Command;
+use crate::shell::failure::Failure;
+use crate::shell::options::Options;
+use crate::shell::show::{say, tell};
+use crate::shell::split;
+use crate::shell::table::{self, COMMANDS};
+use crate::shell::watching::Watching;
+use quorate_client::{Client, Properties, State};
+use std::io::IsTerminal;
+use std::time::Duration;
+
+/// How long the shell waits to learn that TLS or a login is refused, before it goes on as ever.
+const REFUSAL_TIME: Duration = Duration::from_secs(3);
+/// How many lines `history` prints.
+const HISTORY_SHOWN: usize = 11;
+/// The line that zkCli prints above its list of commands.
+const USAGE: &str = "ZooKeeper -server host:port -client-configuration properties-file cmd args";
+
+/// Everything that a command can use.
+pub(crate) struct Shell {
+    pub(crate) options: Options,
+    /// How the servers are reached: TLS, logins and limits.
+    properties: Properties,
+    /// The servers of the last `connect`, or those of the command line.
+    pub(crate) servers: String,
+    client: Option<Client>,
+    /// Every line as it was typed. For a redo it is the line that was repeated.
+    history: Vec<String>,
+    pub(crate) watching: Watching,
+    /// Whether the shell reads line after line, and does not run a single command.
+    pub(crate) is_interactive: bool,
+    /// Whether `quit` was called.
+    pub(crate) is_over: bool,
+    has_colours: bool,
+}
+
+impl Shell {
+    /// A shell without a session.
+    pub(crate) fn new(options: Options, properties: Properties, is_interactive: bool) -> Shell {
+        Shell {
+            servers: options.servers.clone(),
+            options,
+            properties,
+            client: None,
+            history: Vec::new(),
+            watching: Watching::default(),
+            is_interactive,
+            is_over: false,
+            has_colours: std::io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none(),
+        }
+    }
+
+    /// Ends the present session, and begins one with `servers`.
+    ///
+    /// # Errors
+    /// If `servers` cannot be read, or if the shell waits for a session and there is none in time.
+    pub(crate) async fn connect(&mut self, servers: &str) -> Result<(), Failure> {
+        self.disconnect().await;
+        let builder = Client::builder(servers)
+            .session_timeout(self.options.timeout)
+            .connect_timeout(self.options.timeout)
+            .request_timeout(self.options.timeout)
+            .read_only(self.options.read_only)
+            .linearizable_reads(self.options.linearizable_reads)
+            .properties(&self.properties);
+        let client = if self.options.wait_for_connection {
+            builder.connect().await
+        } else {
+            builder.start()
+        };
+        let said = |error| Failure::Said(format!("{servers}: {error}"));
+        let client = client.map_err(said)?;
+        if self.properties.tls.is_some() || self.properties.logs_in() {
+            tokio::select! {
+                outcome = client.connected() => outcome.map_err(said)?,
+                error = client.trouble() => return Err(said(error)),
+                () = tokio::time::sleep(REFUSAL_TIME) => {}
+            }
+        }
+        if self.is_interactive {
+            self.watching.follow_session(&client);
+        }
+        servers.clone_into(&mut self.servers);
+        self.client = Some(client);
+        Ok(())
+    }
+
+    /// Ends the session, if there is one.
+    pub(crate) async fn disconnect(&mut self) {
+        if let Some(client) = self.client.take() {
+            let end = tokio::time::timeout(self.options.timeout, client.close());
+            // If the server does not answer, the session ends by its timeout.
+            let _ = end.await;
+        }
+    }
+
+    /// The present session.
+    ///
+    /// # Errors
+    /// [`Failure::NotConnected`].
+    pub(crate) fn client(&self) -> Result<Client, Failure> {
+        self.living().cloned().ok_or(Failure::NotConnected)
+    }
+
+    fn living(&self) -> Option<&Client> {
+        self.client.as_ref().filter(|client| !client.status().state.is_final())
+    }
+
+    /// The state of the session, as the prompt shows it.
+    pub(crate) fn state(&self) -> &'static str {
+        let Some(client) = &self.client else { return "CLOSED" };
+        match client.status().state {
+            State::Connecting | State::Suspended => "CONNECTING",
+            State::Connected => "CONNECTED",
+            State::ReadOnly => "CONNECTEDREADONLY",
+            State::Expired | State::Closed => "CLOSED",
+            State::AuthFailed => "AUTH_FAILED",
+        }
+    }
+
+    /// The number that the next line will have in the history.
+    pub(crate) fn line_number(&self) -> usize {
+        self.history.len()
+    }
+
+    /// Runs a line, and returns its exit code. An empty line has none.
+    pub(crate) async fn run_line(&mut self, line: &str) -> Option<u8> {
+        let words = split::split(line);
+        if words.is_empty() {
+            return None;
+        }
+        self.history.push(line.trim().to_owned());
+        Some(self.run_words(&words).await)
+    }
+
+    /// Runs a command that is split into words already, and returns its exit code.
+    pub(crate) async fn run_words(&mut self, words: &[String]) -> u8 {
+        let outcome = match self.resolve(words) {
+            Ok((command, words)) => self.run(command, &words).await.map_err(|f| (f, Some(command))),
+            Err(failure) => Err((failure, None)),
+        };
+        match outcome {
+            Ok(()) => 0,
+            Err((failure, command)) => {
+                self.complain(&failure, command);
+                failure.exit_code()
+            }
+        }
+    }
+
+    /// The command of a line, and its arguments. A redo is replaced by the line that it names.
+    fn resolve(&mut self, words: &[String]) -> Result<(&'static Command, Vec<String>), Failure> {
+        let unknown = |name: &str| Failure::UnknownCommand(name.to_owned());
+        let (name, rest) = words.split_first().ok_or_else(|| unknown(""))?;
+        let command = table::find(name).ok_or_else(|| unknown(name))?;
+        if command.name != "redo" {
+            return Ok((command, rest.to_vec()));
+        }
+        let number =
+            command.parse(rest).ok().and_then(|parsed| parsed.path(0).parse::<usize>().ok());
+        // The last line is the redo itself.
+        let past = self.history.len().saturating_sub(1);
+        let line = number.filter(|number| *number < past).and_then(|at| self.history.get(at));
+        let out_of_range = || Failure::Said("Command index out of range".to_owned());
+        let line = line.cloned().ok_or_else(out_of_range)?;
+        if let Some(last) = self.history.last_mut() {
+            last.clone_from(&line);
+        }
+        let words = split::split(&line);
+        let (name, rest) = words.split_first().ok_or_else(|| unknown(""))?;
+        let command = table::find(name).ok_or_else(|| unknown(name))?;
+        if command.name == "redo" {
+            return Err(Failure::Said("No redoing redos".to_owned()));
+        }
+        Ok((command, rest.to_vec()))
+    }
+
+    async fn run(&mut self, command: &'static Command, words: &[String]) -> Result<(), Failure> {
+        if command.needs_session && self.living().is_none() {
+            return Err(Failure::NotConnected);
+        }
+        let parsed = command.parse(words)?;
+        if !parsed.ignored.is_empty() {
+            tell(&format!("ignored: {}", parsed.ignored.join(" ")));
+        }
+        (command.run)(self, &parsed).await?;
+        // Commands that need no session run without one as well, followed by a notice that there is
+        // none.
+        if self.is_interactive && !command.needs_session && !self.is_over && self.living().is_none()
+        {
+            return Err(Failure::NotConnected);
+        }
+        Ok(())
+    }
+
+    /// Prints why a command failed, with its usage if the arguments were wrong.
+    pub(crate) fn complain(&self, failure: &Failure, command: Option<&'static Command>) {
+        if let Failure::UnknownCommand(_) = failure {
+            tell(USAGE);
+            COMMANDS.iter().for_each(|command| tell(&format!("\t{}", command.usage_line())));
+        }
+        if let Some(text) = failure.text() {
+            self.error(&text);
+        }
+        if let (Failure::Usage(_), Some(command)) = (failure, command) {
+            tell(&command.usage_line());
+        }
+    }
+
+    /// Prints an error.
+    pub(crate) fn error(&self, text: &str) {
+        if self.has_colours {
+            tell(&format!("\x1b[31m{text}\x1b[0m"));
+        } else {
+            tell(text);
+        }
+    }
+
+    /// Prints the last lines of the history.
+    pub(crate) fn print_history(&self) {
+        let first = self.history.len().saturating_sub(HISTORY_SHOWN);
+        for (number, line) in self.history.iter().enumerate().skip(first) {
+            say(&format!("{number} - {line}"));
+        }
+    }
+}

@@ -1,0 +1,197 @@
+//! Prints the events of watches while the shell goes on.
+//!
+//! zkCli has one watcher for all watches, and ZooKeeper's client calls it once for each event,
+//! however many watches the event meets. So this shell prints each event once, too.
+
+use crate::shell::show::say;
+use quorate_client::{Client, Event, EventKind, State, Watch};
+use std::collections::VecDeque;
+use std::sync::{Arc, Mutex, PoisonError};
+
+/// How many events are remembered, to recognize those that another watch has printed already.
+const REMEMBERED: usize = 64;
+
+/// What a watch is about. The name of the event for its removal depends on that.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum On {
+    /// The data of a node, and whether it exists.
+    Data,
+    /// The children of a node.
+    Children,
+    /// Everything, until the watch is removed.
+    Persistent,
+}
+
+#[derive(Debug)]
+struct Printed {
+    zxid: i64,
+    kind: &'static str,
+    path: String,
+    /// How many events had been printed when this one was.
+    number: u64,
+}
+
+/// Prints a text above the line that the user is typing.
+pub(crate) type Writer = Box<dyn FnMut(String) + Send>;
+
+/// All watches of the shell. They share one printer.
+#[derive(Clone, Default)]
+pub(crate) struct Watching(Arc<Mutex<Printer>>);
+
+#[derive(Default)]
+struct Printer {
+    is_silent: bool,
+    /// The last events that were printed.
+    printed: VecDeque<Printed>,
+    /// The number of events that were printed so far.
+    count: u64,
+    writer: Option<Writer>,
+}
+
+impl Watching {
+    fn with<T>(&self, act: impl FnOnce(&mut Printer) -> T) -> T {
+        act(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    /// Whether events are printed.
+    pub(crate) fn is_printing(&self) -> bool {
+        self.with(|printer| !printer.is_silent)
+    }
+
+    /// Turns the printing of events on or off.
+    pub(crate) fn print(&self, on: bool) {
+        self.with(|printer| printer.is_silent = !on);
+    }
+
+    /// From now on events are printed by `writer`.
+    pub(crate) fn write_by(&self, writer: Writer) {
+        self.with(|printer| printer.writer = Some(writer));
+    }
+
+    /// Prints the events of a watch as they arrive.
+    pub(crate) fn follow(&self, mut watch: Watch, on: On) {
+        let this = self.clone();
+        let mut heard = self.with(|printer| printer.count);
+        tokio::spawn(async move {
+            while let Some(event) = watch.next().await {
+                this.event(&event, on, &mut heard);
+            }
+        });
+    }
+
+    /// Prints each change of the session's state.
+    pub(crate) fn follow_session(&self, client: &Client) {
+        let (this, mut status) = (self.clone(), client.subscribe());
+        tokio::spawn(async move {
+            while status.changed().await.is_ok() {
+                let state = status.borrow_and_update().state;
+                let name = match state {
+                    State::Connected => "SyncConnected",
+                    State::ReadOnly => "ConnectedReadOnly",
+                    State::Suspended => "Disconnected",
+                    State::Expired => "Expired",
+                    State::AuthFailed => "AuthFailed",
+                    State::Closed => "Closed",
+                    State::Connecting => continue,
+                };
+                this.with(|printer| printer.print(name, "None", "null", -1));
+                if state.is_final() {
+                    return;
+                }
+            }
+        });
+    }
+
+    fn event(&self, event: &Event, on: On, heard: &mut u64) {
+        let Some(kind) = kind(event.kind, on) else {
+            let text = "events may be missing here: read what you depend on";
+            self.with(|printer| printer.write(format!("{}: {text}", event.path)));
+            return;
+        };
+        self.with(|printer| printer.once(kind, &event.path, event.zxid, heard));
+    }
+}
+
+impl Printer {
+    /// Prints an event, unless another watch has already done so. Servers before 3.9 send no zxid.
+    /// Then an event counts as the same if it was printed after this watch was set, and after its
+    /// last event (`heard`).
+    fn once(&mut self, kind: &'static str, path: &str, zxid: i64, heard: &mut u64) {
+        let same = self.printed.iter().find(|printed| {
+            (printed.zxid, printed.kind, printed.path.as_str()) == (zxid, kind, path)
+                && (zxid > 0 || printed.number > *heard)
+        });
+        if let Some(same) = same {
+            *heard = same.number;
+            return;
+        }
+        self.count += 1;
+        *heard = self.count;
+        let (path_printed, number) = (path.to_owned(), self.count);
+        self.printed.push_back(Printed { zxid, kind, path: path_printed, number });
+        if self.printed.len() > REMEMBERED {
+            self.printed.pop_front();
+        }
+        self.print("SyncConnected", kind, path, zxid);
+    }
+
+    fn print(&mut self, state: &str, kind: &str, path: &str, zxid: i64) {
+        if !self.is_silent {
+            self.write(format!(
+                "\nWATCHER::\n\nWatchedEvent state:{state} type:{kind} path:{path} zxid: {zxid}"
+            ));
+        }
+    }
+
+    fn write(&mut self, text: String) {
+        match &mut self.writer {
+            Some(writer) => writer(text),
+            None => say(&text),
+        }
+    }
+}
+
+/// ZooKeeper's name of an event; `None` if ZooKeeper does not have it.
+pub(crate) fn kind(kind: EventKind, on: On) -> Option<&'static str> {
+    Some(match (kind, on) {
+        (EventKind::Created, _) => "NodeCreated",
+        (EventKind::Deleted, _) => "NodeDeleted",
+        (EventKind::DataChanged, _) => "NodeDataChanged",
+        (EventKind::ChildrenChanged, _) => "NodeChildrenChanged",
+        (EventKind::Removed, On::Data) => "DataWatchRemoved",
+        (EventKind::Removed, On::Children) => "ChildWatchRemoved",
+        (EventKind::Removed, On::Persistent) => "PersistentWatchRemoved",
+        _ => return None,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Printer;
+    use std::sync::mpsc;
+
+    /// How many events were printed of those that two watches, set before, heard in turn.
+    fn printed(events: &[(usize, i64)]) -> usize {
+        let (sender, printed) = mpsc::channel();
+        let writer = Box::new(move |text| sender.send(text).unwrap());
+        let mut printer = Printer { writer: Some(writer), ..Printer::default() };
+        let mut heard = [0, 0];
+        for (watch, zxid) in events {
+            printer.once("NodeDataChanged", "/a", *zxid, &mut heard[*watch]);
+        }
+        printed.try_iter().count()
+    }
+
+    #[test]
+    fn an_event_that_several_watches_hear_is_printed_once() {
+        assert_eq!(printed(&[(0, 5), (1, 5), (0, 6), (1, 6)]), 2);
+        assert_eq!(printed(&[(0, 5), (0, 6), (1, 5), (1, 6)]), 2);
+    }
+
+    #[test]
+    fn events_without_a_zxid_are_told_apart_by_who_has_heard_them() {
+        assert_eq!(printed(&[(0, -1), (1, -1), (1, -1), (0, -1)]), 2);
+        assert_eq!(printed(&[(0, -1), (0, -1), (1, -1), (1, -1)]), 2);
+        assert_eq!(printed(&[(0, -1), (0, -1), (0, -1)]), 3);
+    }
+}

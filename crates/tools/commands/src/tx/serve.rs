@@ -1,0 +1,90 @@
+//! `quorate tx serve`.
+
+use crate::tx::{Place, Services};
+use anyhow::{Context, Result, ensure};
+use clap::Args;
+use std::net::SocketAddr;
+use std::time::Duration;
+use tokio::signal::unix::{SignalKind, signal};
+use tx_service::{Calls, Limits, Service, routes};
+use web::{Port, PortFlags, Speaks, Web};
+
+#[derive(Debug, Args)]
+pub(crate) struct Serve {
+    #[command(flatten)]
+    place: Place,
+    /// Address of the API
+    #[arg(long, value_name = "IP:PORT", default_value = "127.0.0.1:8700")]
+    http: SocketAddr,
+    #[command(flatten)]
+    protection: PortFlags,
+    /// URL at which other servers' clients reach this one [default: that of --http]
+    #[arg(long, value_name = "URL")]
+    url: Option<String>,
+    #[command(flatten)]
+    services: Services,
+    /// How long any server can tell the outcome of a transaction
+    #[arg(long, value_name = "TIME", default_value = "24h", value_parser = crate::connect::duration)]
+    keep_outcomes: Duration,
+    /// How long an idempotency key stays valid [default: 1h, or --keep-outcomes if that is less]
+    #[arg(long, value_name = "TIME", value_parser = crate::connect::duration)]
+    keep_keys: Option<Duration>,
+}
+
+impl Serve {
+    /// Serves until a signal comes.
+    pub(crate) async fn run(&self) -> Result<bool> {
+        let (policy, mut limits) = (self.services.policy()?, Limits::default());
+        let keep = self.keep_outcomes;
+        ensure!(keep >= Duration::from_secs(1), "--keep-outcomes must be at least 1s");
+        limits.keep_keys = self.keep_keys.unwrap_or(limits.keep_keys.min(keep));
+        ensure!(limits.keep_keys <= keep, "--keep-keys must not be above --keep-outcomes");
+        let (speaks, access) = self.protection.open()?;
+        let scheme = if matches!(speaks, Speaks::Plain) { "http" } else { "https" };
+        let url = self.url.clone().unwrap_or_else(|| format!("{scheme}://{}", self.http));
+        ensure!(
+            url.starts_with("http://") || url.starts_with("https://"),
+            "--url {url}: expected http:// or https://"
+        );
+        if self.url.is_none() && self.http.ip().is_unspecified() {
+            eprintln!("quorate: other servers will send clients to {url}: set --url");
+        }
+        let (setup, databases) = self.place.setup(&url)?;
+        let setup = setup.sweep_every(Some(SWEEP_EVERY)).keep_outcomes(keep).record_every_outcome();
+        let coordinator = setup.start().await.with_context(|| self.place.server.clone())?;
+        let calls = Calls::new(coordinator.session(), policy);
+        let service = Service::new(coordinator.clone(), databases.0, calls, limits);
+        let survey = coordinator.survey().await?;
+        for warning in survey.warnings.iter().chain(&survey.failures) {
+            eprintln!("quorate: {warning}");
+        }
+        let (mut stop, mut interrupt) =
+            (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
+        let port = Port {
+            name: "API for transactions",
+            address: self.http.ip().to_string(),
+            port: self.http.port(),
+            idle_max: IDLE_MAX,
+            connections_max: CONNECTIONS_MAX,
+            speaks,
+            access,
+        };
+        let web = Web::start().context("no thread")?;
+        let address = web.open(port, routes(service))?;
+        eprintln!("quorate: transactions at {scheme}://{address}");
+        tokio::select! {
+            _ = stop.recv() => {}
+            _ = interrupt.recv() => {}
+        }
+        // What is under way gets some time; others finish the rest.
+        tokio::task::spawn_blocking(move || web.stop()).await?;
+        coordinator.close(STOP_MAX).await;
+        Ok(true)
+    }
+}
+
+const SWEEP_EVERY: Duration = Duration::from_secs(5);
+/// An answer may take a minute.
+const IDLE_MAX: Duration = Duration::from_secs(120);
+const CONNECTIONS_MAX: usize = 4_096;
+const STOP_MAX: Duration = Duration::from_secs(5);

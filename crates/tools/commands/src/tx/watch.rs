@@ -1,0 +1,104 @@
+//! `quorate tx watch`: what is in doubt, again and again. People look at it while something is broken,
+//! so it goes on when the ensemble or a database does not, and never leaves an old list on the screen.
+
+use crate::tx::{Place, show};
+use anyhow::Result;
+use std::io::Write;
+use std::pin::pin;
+use std::time::Duration;
+use tx_service::Policy;
+
+/// Shows a list after each of these pauses, until the process is ended.
+pub(crate) async fn run(place: &Place, every: Duration, out: &mut impl Write) -> Result<bool> {
+    let tool = place.tool("quorate tx watch", Policy::default()).await?;
+    loop {
+        let mut survey = pin!(tool.doubts());
+        let answer = match tokio::time::timeout(PATIENCE, &mut survey).await {
+            Ok(answer) => answer,
+            Err(_) => {
+                draw(out, "waiting for the ensemble or a database\n")?;
+                survey.await
+            }
+        };
+        draw(out, &answer.map_or_else(|error| format!("{error}\n"), |survey| show::text(&survey)))?;
+        tokio::time::sleep(every).await;
+    }
+}
+
+/// Clears the screen, as `watch` does.
+fn draw(out: &mut impl Write, text: &str) -> std::io::Result<()> {
+    write!(out, "\x1b[H\x1b[2J{text}")?;
+    out.flush()
+}
+
+/// After this time a list is too old to be shown.
+const PATIENCE: Duration = Duration::from_secs(3);
+
+#[cfg(test)]
+mod tests {
+    use super::run;
+    use crate::tx::{Command, Tx};
+    use clap::{Args, FromArgMatches};
+    use quorate_client::Client;
+    use std::io::{Result, Write};
+    use std::time::Duration;
+    use test_env::databases::{Kind, Server};
+    use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
+
+    /// Passes each list on when it is complete.
+    struct Screen(Vec<u8>, UnboundedSender<String>);
+
+    impl Write for Screen {
+        fn write(&mut self, some: &[u8]) -> Result<usize> {
+            self.0.write(some)
+        }
+
+        fn flush(&mut self) -> Result<()> {
+            let text = String::from_utf8(std::mem::take(&mut self.0)).unwrap();
+            self.1.send(text).map_err(std::io::Error::other)
+        }
+    }
+
+    async fn shows(screens: &mut UnboundedReceiver<String>, text: &str) {
+        let look = async { while !screens.recv().await.unwrap().contains(text) {} };
+        let seen = tokio::time::timeout(Duration::from_secs(60), look).await;
+        assert!(seen.is_ok(), "it never shows {text:?}");
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    #[ignore = "needs databases"]
+    async fn who_watches_sees_what_is_in_doubt_and_when_nobody_knows() {
+        let postgres = Server::start(Kind::Postgres, &[]).unwrap();
+        let mut ensemble = quorate_test::Server::start().unwrap();
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let socket = postgres.socket().display().to_string().replace('/', "%2F");
+        std::fs::write(&file, format!("bank postgres://postgres@{socket}/postgres")).unwrap();
+        let words = ["tx", "watch", "--server", ensemble.address(), "--databases"];
+        let words = words.map(str::to_owned).into_iter().chain([file.path().display().to_string()]);
+        let parsed = Tx::augment_args(clap::Command::new("tx")).get_matches_from(words);
+        let Command::Watch { place, .. } = Tx::from_arg_matches(&parsed).unwrap().command else {
+            panic!("it is another command")
+        };
+        let (sender, mut screens) = unbounded_channel();
+        let watch = tokio::spawn(async move {
+            run(&place, Duration::from_millis(50), &mut Screen(Vec::new(), sender)).await
+        });
+        shows(&mut screens, "nothing is in doubt").await;
+
+        let client = Client::connect(ensemble.address()).await.unwrap();
+        let (domain, _) = client.get("/quorate/tx").await.unwrap();
+        let name = format!("quorate/{}/99-1/0", String::from_utf8(domain.to_vec()).unwrap());
+        postgres.run(&format!("BEGIN; SELECT 1; PREPARE TRANSACTION '{name}'")).unwrap();
+        shows(&mut screens, "99-1                 bank").await;
+        ensemble.stop();
+        shows(&mut screens, "the ensemble").await;
+        ensemble.start_again().unwrap();
+        shows(&mut screens, "99-1                 bank").await;
+        postgres.run(&format!("ROLLBACK PREPARED '{name}'")).unwrap();
+        shows(&mut screens, "nothing is in doubt").await;
+
+        // Nobody reads any more.
+        drop(screens);
+        assert!(watch.await.unwrap().is_err());
+    }
+}

@@ -1,0 +1,45 @@
+"""A pytest plugin that makes kazoo's own tests start any ZooKeeper-compatible server, for interop/kazoo-suite/run.
+
+kazoo's harness writes each zoo.cfg and then runs `java ... ZOO_CFG`. This plugin runs $SERVER_CMD instead, with {cfg}
+replaced by that path. The server gets the -D flags in $SERVER_JVMFLAGS, as it would from zkServer.sh. Its output goes
+to a numbered file in $KAZOO_LOG_DIR.
+"""
+
+import importlib
+import itertools
+import os
+import shlex
+import subprocess
+from collections.abc import Sequence
+from pathlib import Path
+
+
+class Launcher:
+    """Replaces the module `subprocess` inside kazoo's harness."""
+
+    def __init__(self, command: str, logs: Path) -> None:
+        self.words = shlex.split(command)
+        if not any("{cfg}" in word for word in self.words):
+            self.words.append("{cfg}")
+        self.logs = logs
+        self.numbers = itertools.count(1)
+
+    def Popen(self, args: Sequence[str]) -> subprocess.Popen[bytes]:  # noqa: N802 - the name that kazoo calls
+        command = [word.replace("{cfg}", args[-1]) for word in self.words]
+        flags = " ".join(word for word in args if word.startswith("-D"))
+        with (self.logs / f"server-{next(self.numbers):04}.out").open("wb") as log:
+            return subprocess.Popen(
+                command,
+                env={**os.environ, "SERVER_JVMFLAGS": flags},
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=subprocess.STDOUT,
+            )
+
+
+def pytest_configure() -> None:
+    # The harness refuses to start without these, and chooses the tests by the version.
+    os.environ.setdefault("ZOOKEEPER_VERSION", "3.9.5")
+    os.environ.setdefault("ZOOKEEPER_CLASSPATH", "unused")
+    launcher = Launcher(os.environ["SERVER_CMD"], Path(os.environ["KAZOO_LOG_DIR"]))
+    vars(importlib.import_module("kazoo.testing.common"))["subprocess"] = launcher
