@@ -22,10 +22,6 @@ mod rescue;
 mod source;
 mod target;
 #[cfg(test)]
-#[path = "../../node/src/testing.rs"]
-#[allow(dead_code)] // what only the other crate's tests need
-mod testing;
-#[cfg(test)]
 mod tests;
 
 pub use history::History;

@@ -8,11 +8,11 @@
 //! [`run_fleet`] has the machines of `quorate-tx`: many processes move money between databases that
 //! only vote and obey, and sweep up what the others have left.
 
-mod disk;
 mod ensemble;
 mod errands;
 mod fleet;
 pub mod judge;
+mod manual;
 mod scene;
 mod seeds;
 mod shop;

@@ -4,7 +4,7 @@ mod scenarios;
 
 use atomic_commit::{Input, Outcome, Protocol, Stage};
 use protocol_sim::commit::{COORDINATOR, Reached, World, run_fleet, run_seed, tell};
-use sim_kit::{Campaign, Lines};
+use sim_kit::{Campaign, Run};
 use std::time::Duration;
 
 const ALL: [Protocol; 3] = [Protocol::TwoPhase, Protocol::ThreePhase, Protocol::Replicated];
@@ -42,9 +42,10 @@ fn campaign(seeds: u64) -> Campaign {
 #[test]
 fn random_faults_break_no_rule() {
     for protocol in ALL {
-        let run = |seed| run_seed(protocol, false, seed, Lines::Nowhere);
+        let run = |seed| run_seed(protocol, false, Run::new(seed));
         let (reached, failed) = campaign(1_000).run(run);
-        let breaches: Vec<_> = failed.iter().map(|report| (report.seed, &report.breach)).collect();
+        let breaches: Vec<_> =
+            failed.iter().map(|report| (report.seed, &report.violation)).collect();
         assert!(breaches.is_empty(), "{protocol:?}: {breaches:?}");
         let Reached { commits, aborts, coordinators_lost, crashes, cuts, .. } = reached;
         assert!(commits.min(aborts).min(coordinators_lost).min(crashes) > 100, "{reached:?}");
@@ -54,8 +55,8 @@ fn random_faults_break_no_rule() {
 
 #[test]
 fn processes_that_share_databases_lose_no_money() {
-    let (reached, failed) = campaign(FLEETS).run(|seed| run_fleet(seed, Lines::Nowhere));
-    let breaches: Vec<_> = failed.iter().map(|report| (report.seed, &report.breach)).collect();
+    let (reached, failed) = campaign(FLEETS).run(|seed| run_fleet(Run::new(seed)));
+    let breaches: Vec<_> = failed.iter().map(|report| (report.seed, &report.violation)).collect();
     assert!(breaches.is_empty(), "{breaches:?}");
     let Reached { commits, aborts, coordinators_lost, crashes, pauses, unknown, .. } = reached;
     let all = [commits, aborts, coordinators_lost, crashes, pauses, unknown];
@@ -64,10 +65,10 @@ fn processes_that_share_databases_lose_no_money() {
 
 #[test]
 fn s37_partitions_divide_three_phase_commit_and_the_judge_sees_it() {
-    let run = |seed| run_seed(Protocol::ThreePhase, true, seed, Lines::Nowhere);
+    let run = |seed| run_seed(Protocol::ThreePhase, true, Run::new(seed));
     let (_, failed) = campaign(3_000).run(run);
-    let breach = failed.first().and_then(|report| report.breach.as_deref());
-    assert!(breach.is_some_and(|breach| breach.starts_with("AC1")), "{breach:?}");
+    let breach = failed.first().and_then(|report| report.violation.as_ref());
+    assert!(breach.is_some_and(|breach| breach.rule == "AC1"), "{breach:?}");
 }
 
 #[test]

@@ -1,19 +1,18 @@
 //! Tests of the engines, by fixed seeds and in every schedule, and tests of the checkers
 //! themselves: these must accept a correct engine, and find each flaw of a wrong one.
 
-// Helpers of tests may panic as tests do.
 mod fixed;
 mod history;
 mod quorums;
 
 use fixed::{Fixed, Flaw};
 use protocol_sim::engines::{
-    Bounds, Counts, Explored, Fault, PaxosSubject, RaftSubject, Report, Setup, Subject,
-    TotemSubject, ZabSubject, explore, outage, replay, run_drawn, run_planned, run_seed,
+    Bounds, Counts, Explored, PaxosSubject, RaftSubject, Report, Setup, Subject, TotemSubject,
+    ZabSubject, explore, outage, run_drawn, run_planned, run_seed, simulate,
 };
-use sim_kit::Campaign;
 use sim_kit::damage::Damage;
 use sim_kit::strikes::Strike;
+use sim_kit::{Campaign, Fault, explain};
 use std::hash::Hash;
 use std::time::Duration;
 
@@ -22,19 +21,23 @@ fn campaign(flaw: Flaw, seeds: u64) -> (Counts, Vec<Report>) {
     campaign.run(|seed| run_drawn(seed, |setup, _| Fixed::of(setup, flaw)))
 }
 
+/// Runs the first seeds, none of which may fail. One in `twice` also runs a second time.
+fn passing<S: Subject>(seeds: u64, twice: u64) -> Counts {
+    let campaign = Campaign { from: 0, seeds, threads: 2, twice, failures_max: 1 };
+    let (counts, failed) = campaign.run(run_seed::<S>);
+    assert!(failed.is_empty(), "{}", explain(&failed[0], &simulate::<S>));
+    counts
+}
+
 fn rule(flaw: Flaw) -> &'static str {
     let (_, failed) = campaign(flaw, 100);
     let report = failed.first().expect("the flaw is found");
-    report.violation.as_ref().expect("it failed").1.rule
+    report.violation.as_ref().expect("it failed").rule
 }
 
 #[test]
 fn fixed_seeds_of_zab_pass() {
-    let campaign = Campaign { from: 0, seeds: 150, threads: 2, twice: 50, failures_max: 1 };
-    let (counts, failed) = campaign.run(run_seed::<ZabSubject>);
-    if let Some(report) = failed.first() {
-        panic!("{}", replay::<ZabSubject>(report.seed, None, 60, true).0);
-    }
+    let counts = passing::<ZabSubject>(150, 50);
     assert!(counts.decided > 10_000 && counts.crashes > 1000 && counts.transfers > 100, "{counts}");
     assert!(counts.changes > 30 && counts.wiped_voters > 50 && counts.strangers > 5, "{counts}");
 }
@@ -43,13 +46,13 @@ fn fixed_seeds_of_zab_pass() {
 /// after it has returned, and it may be elected again.
 #[test]
 fn a_reconfiguration_that_was_never_decided_stays_void() {
-    use Fault::{MassRestart, PrimaryIsolated, Reconfigure};
+    use Fault::{IsolateLeader, MassRestart, Reconfigure};
     let campaign = Campaign { from: 0, seeds: 80, threads: 2, twice: 0, failures_max: 1 };
     let (_, failed) = campaign.run(|seed| {
         run_planned::<ZabSubject>(seed, |options, unit| {
             let restart = if seed % 4 == 0 { unit * 7 } else { options.sync / 2 };
             let cycle = [
-                (PrimaryIsolated, Duration::ZERO),
+                (IsolateLeader, Duration::ZERO),
                 (Reconfigure, Duration::ZERO),
                 (MassRestart, restart),
             ];
@@ -71,16 +74,12 @@ fn a_reconfiguration_that_was_never_decided_stays_void() {
 #[test]
 fn a_state_that_cannot_go_back_is_replaced() {
     let report = run_seed::<ZabSubject>(40_320);
-    assert!(report.violation.is_none(), "{}", replay::<ZabSubject>(40_320, None, 60, true).0);
+    assert!(report.violation.is_none(), "{}", explain(&report, &simulate::<ZabSubject>));
 }
 
 #[test]
 fn fixed_seeds_of_raft_pass() {
-    let campaign = Campaign { from: 0, seeds: 150, threads: 2, twice: 50, failures_max: 1 };
-    let (counts, failed) = campaign.run(run_seed::<RaftSubject>);
-    if let Some(report) = failed.first() {
-        panic!("{}", replay::<RaftSubject>(report.seed, None, 60, true).0);
-    }
+    let counts = passing::<RaftSubject>(150, 50);
     assert!(counts.decided > 10_000 && counts.crashes > 1000 && counts.transfers > 100, "{counts}");
     assert!(counts.changes > 50 && counts.reads > 1000 && counts.wiped_voters > 50, "{counts}");
     assert!(
@@ -91,11 +90,7 @@ fn fixed_seeds_of_raft_pass() {
 
 #[test]
 fn fixed_seeds_of_totem_pass() {
-    let campaign = Campaign { from: 0, seeds: 40, threads: 2, twice: 20, failures_max: 1 };
-    let (counts, failed) = campaign.run(run_seed::<TotemSubject>);
-    if let Some(report) = failed.first() {
-        panic!("{}", replay::<TotemSubject>(report.seed, None, 60, true).0);
-    }
+    let counts = passing::<TotemSubject>(40, 20);
     assert!(counts.decided > 3000 && counts.crashes > 200 && counts.transfers > 20, "{counts}");
     assert!(counts.reads > 300 && counts.wiped_voters > 5, "{counts}");
     assert!(
@@ -107,11 +102,7 @@ fn fixed_seeds_of_totem_pass() {
 #[test]
 #[ignore = "slow"]
 fn a_thousand_seeds_of_raft_pass() {
-    let campaign = Campaign { from: 0, seeds: 1000, threads: 2, twice: 0, failures_max: 1 };
-    let (_, failed) = campaign.run(run_seed::<RaftSubject>);
-    if let Some(report) = failed.first() {
-        panic!("{}", replay::<RaftSubject>(report.seed, None, 60, true).0);
-    }
+    passing::<RaftSubject>(1000, 0);
 }
 
 #[test]
@@ -126,7 +117,7 @@ fn raft_with_one_entry_in_flight_passes() {
 fn an_engine_that_is_right_passes() {
     let (counts, failed) = campaign(Flaw::None, 60);
     if let Some(report) = failed.first() {
-        panic!("{}", replay::<Fixed>(report.seed, None, 60, true).0);
+        panic!("{report}");
     }
     println!("{counts}");
     assert!(counts.decided > 1000 && counts.crashes > 100 && counts.reads > 100, "{counts}");
@@ -223,11 +214,7 @@ fn every_schedule_of_a_cold_start_of_raft_converges() {
 
 #[test]
 fn fixed_seeds_of_paxos_pass() {
-    let campaign = Campaign { from: 0, seeds: 150, threads: 2, twice: 50, failures_max: 1 };
-    let (counts, failed) = campaign.run(run_seed::<PaxosSubject>);
-    if let Some(report) = failed.first() {
-        panic!("{}", replay::<PaxosSubject>(report.seed, None, 60, true).0);
-    }
+    let counts = passing::<PaxosSubject>(150, 50);
     assert!(counts.decided > 10_000 && counts.crashes > 1000 && counts.transfers > 100, "{counts}");
     assert!(counts.changes > 50 && counts.reads > 1000 && counts.wiped_voters > 50, "{counts}");
     assert!(

@@ -5,3 +5,4 @@
 mod commit;
 mod engines;
 mod gossip;
+mod manual;

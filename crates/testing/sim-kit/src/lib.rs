@@ -1,19 +1,45 @@
-//! The parts that both simulators share: that of bare engines, and that of whole members.
+//! The simulation kit: everything that the simulators and the test harnesses share.
 //!
-//! A simulator owns the time, a queue of events and one source of randomness. From here it takes
-//! the connections between members ([`net`]), partitions, clocks, planned faults ([`strikes`]), the
-//! lines of a trace, and a [`Campaign`] of many seeds. Time and randomness come in as arguments, so
-//! that the same seed gives the same run.
+//! A simulator combines these parts with the protocol that it runs:
+//!
+//! | part | provides |
+//! |---|---|
+//! | [`Queue`], [`clock`] | simulated time, and clocks that drift or jump |
+//! | [`net`] | TCP-like connections and UDP ports for the replication engines |
+//! | [`packets`] | a network of single packets, for gossip and the commit protocols |
+//! | [`disk`] | writes that are not yet synced, and output that waits for a sync |
+//! | [`Fault`], [`Command`], [`strikes`] | the kinds of faults, their effects, and seeded plans |
+//! | [`Simulation`] | stepping a simulator from outside, and reading its state |
+//! | [`Trace`] | typed events, and their text form |
+//! | [`Run`], [`Report`], [`Campaign`] | running seeds, replaying and minimizing them |
+//!
+//! # Invariants
+//!
+//! Time and randomness are always arguments, so the same seed gives the same run. Recording a trace
+//! or reading the state does not change a run.
 
 mod campaign;
 pub mod chance;
 pub mod clock;
+mod command;
 pub mod damage;
+pub mod disk;
+mod events;
+mod fault;
 pub mod hash;
-mod lines;
 pub mod net;
+pub mod packets;
 pub mod partition;
+mod queue;
+mod run;
+mod simulation;
 pub mod strikes;
 
 pub use campaign::{Campaign, Ran};
-pub use lines::Lines;
+pub use checker::Violation;
+pub use command::Command;
+pub use events::{Event, Trace};
+pub use fault::Fault;
+pub use queue::Queue;
+pub use run::{Counts, Report, Run, explain, minimize};
+pub use simulation::{InFlight, MemberState, Process, Simulation};

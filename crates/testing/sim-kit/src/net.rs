@@ -8,10 +8,12 @@
 //! Invariant: bytes arrive in the order in which they were sent and without a gap, or the
 //! connection ends.
 
+mod faults;
 mod pipe;
 mod udp;
 
 use crate::chance::{around, between};
+use crate::{InFlight, Trace};
 use base::{Rng, Time};
 use broadcast::{Addresses, Channel, LinkId};
 use bytes::Bytes;
@@ -120,11 +122,11 @@ pub struct Manners {
 pub struct Net {
     members: usize,
     manners: Manners,
-    /// The number of blocks on each direction, by the index that [`Net::pair`] gives. The direction
+    /// The number of blocks on each direction, by the index that `pair` gives. The direction
     /// is free at 0.
     blocked: Vec<u16>,
-    /// By what factor each direction is slower than usual, by the index that [`Net::pair`] gives.
-    pub slow: Vec<u64>,
+    /// By what factor each direction is slower than usual, by the index that `pair` gives.
+    slow: Vec<u64>,
     listening: BTreeMap<String, (usize, Channel)>,
     conns: BTreeMap<u64, Conn>,
     next: u64,
@@ -143,6 +145,8 @@ pub struct Net {
     pub datagram_faults: DatagramFaults,
     /// The number of datagrams that were carried.
     pub datagrams: u64,
+    messages: u64,
+    log: Vec<crate::Event>,
 }
 
 impl Net {
@@ -166,43 +170,18 @@ impl Net {
             udp: Udp::default(),
             datagram_faults: DatagramFaults::default(),
             datagrams: 0,
+            messages: 0,
+            log: Vec::new(),
         }
     }
 
     /// The index of the direction from one member to another.
-    #[must_use]
-    pub fn pair(&self, from: usize, to: usize) -> usize {
+    fn pair(&self, from: usize, to: usize) -> usize {
         from * self.members + to
     }
 
     fn blocks(&self, from: usize, to: usize) -> bool {
         self.blocked[self.pair(from, to)] > 0
-    }
-
-    /// Blocks these directions. Each block must be removed by itself: two partitions may overlap.
-    pub fn block(&mut self, pairs: &[(usize, usize)]) {
-        for (from, to) in pairs {
-            let pair = self.pair(*from, *to);
-            self.blocked[pair] += 1;
-        }
-    }
-
-    /// Removes one block from each of these directions. Data that waited behind the last block goes
-    /// on.
-    pub fn unblock(&mut self, now: Time, pairs: &[(usize, usize)]) {
-        for (from, to) in pairs {
-            let pair = self.pair(*from, *to);
-            self.blocked[pair] -= 1;
-        }
-        self.reflow_all(now);
-    }
-
-    /// Makes every direction free and as fast as usual. Data that waited goes on only after
-    /// [`Net::reflow_all`].
-    pub fn unblock_all(&mut self) {
-        self.blocked.fill(0);
-        self.slow.fill(1);
-        self.datagram_faults = DatagramFaults::default();
     }
 
     /// The member whose process must run for this event to have an effect, if there is one.
@@ -223,7 +202,7 @@ impl Net {
             Event::Dialed { conn } => self.dialed(now, conn, rng),
             Event::Up { conn, side } => self.up(conn, side),
             Event::Flow { conn, side } => self.flow(now, conn, side, rng),
-            Event::Udp { number } => self.udp.arrive(number),
+            Event::Udp { number } => self.udp.arrive(number, &mut self.log),
         }
     }
 
@@ -345,7 +324,7 @@ impl Net {
         rng: &mut Rng,
     ) {
         let Some((id, side)) = self.links[member].get(&link).copied() else {
-            return self.send_udp((member, link), &bytes, rng);
+            return self.send_udp(now, (member, link), &bytes, rng);
         };
         self.push(now, (id, side), Packet::Bytes(bytes), Duration::ZERO, rng);
     }
@@ -365,9 +344,10 @@ impl Net {
         }
         let (from, to) = (conn.ends[side].member, conn.ends[1 - side].member);
         let delay = self.latency(from, to, rng) + later;
+        let message = if let Packet::Bytes(_) = packet { self.sent(from, to) } else { 0 };
         let pipe =
             &mut self.conns.get_mut(&id).expect("the connection was found above").pipes[side];
-        if let Some(at) = pipe.push(now + delay, packet) {
+        if let Some(at) = pipe.push(now + delay, message, packet) {
             self.due.push((at.since(now), Event::Flow { conn: id, side }));
         }
     }
@@ -420,17 +400,6 @@ impl Net {
         self.forget(id);
     }
 
-    /// Breaks a connection. Data on its way is lost, and both sides learn of the end.
-    pub fn break_conn(&mut self, now: Time, id: u64, rng: &mut Rng) {
-        let patience = self.manners.patience;
-        let late = [0, 1].map(|_| if rng.one_in(4) { patience } else { Duration::ZERO });
-        let Some(conn) = self.conns.get_mut(&id).filter(|conn| conn.up) else { return };
-        conn.pipes.iter_mut().for_each(Pipe::clear);
-        for (side, late) in late.into_iter().enumerate() {
-            self.push(now, (id, side), Packet::End("connection reset"), late, rng);
-        }
-    }
-
     fn forget(&mut self, id: u64) {
         if self.conns.get(&id).is_some_and(|conn| conn.ends.iter().all(|end| !end.alive)) {
             self.conns.remove(&id);
@@ -451,7 +420,7 @@ impl Net {
             return None; // the data waits until the direction is free
         }
         let conn = self.conns.get_mut(&id).expect("the connection was found above");
-        let packet = conn.pipes[side].take(now, cut, rng);
+        let packet = conn.pipes[side].take(now, cut, rng, &mut self.log);
         self.reflow(now, id, side);
         let what = match packet? {
             Packet::Bytes(bytes) => What::Received(bytes),
@@ -480,10 +449,36 @@ impl Net {
         }
     }
 
-    /// The numbers of all connections, also of those that were not accepted yet.
-    #[must_use]
-    pub fn connections(&self) -> Vec<u64> {
-        self.conns.keys().copied().collect()
+    /// The messages on connections and the datagrams that have not arrived. `describe` gives the
+    /// summary of a whole message.
+    pub fn in_flight(&self, describe: &dyn Fn(Channel, &Bytes) -> String) -> Vec<InFlight> {
+        let mut all = self.udp.in_flight();
+        for conn in self.conns.values() {
+            for (side, pipe) in conn.pipes.iter().enumerate() {
+                let (from, to) = (conn.ends[side].member, conn.ends[1 - side].member);
+                for queued in pipe.iter() {
+                    let Packet::Bytes(bytes) = queued.packet.clone() else { continue };
+                    let summary = (!queued.is_rest).then(|| describe(conn.channel, &bytes));
+                    let (id, arrives, summary) =
+                        (queued.id, queued.at, summary.unwrap_or_default());
+                    all.push(InFlight { id, from, to, arrives, bytes, summary });
+                }
+            }
+        }
+        all.sort_by_key(|message| message.id);
+        all
+    }
+
+    /// Records in `trace` which messages were sent and delivered since the last call.
+    pub fn record(&mut self, now: Time, trace: &mut Trace) {
+        self.log.drain(..).for_each(|event| trace.record(now, || event));
+    }
+
+    /// Numbers a message that is being sent.
+    fn sent(&mut self, from: usize, to: usize) -> u64 {
+        self.messages += 1;
+        self.log.push(crate::Event::Sent { id: self.messages, from, to });
+        self.messages
     }
 
     /// Plans the arrival of all data that has waited behind a block.

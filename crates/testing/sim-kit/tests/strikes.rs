@@ -1,10 +1,24 @@
 //! Tests that the search for the fewest faults finds them.
 
-use sim_kit::strikes::minimize;
+use base::Time;
+use sim_kit::{Fault, Run, Violation, minimize};
+
+/// Minimizes a run of 40 faults, which breaks the rule that `rule` gives for the admitted ones.
+fn smallest(rule: fn(&[usize]) -> Option<&'static str>) -> Vec<usize> {
+    let simulate = |mut run: Run| {
+        let left: Vec<usize> = (0..40).filter(|_| run.admits(Time::ZERO, Fault::Kill)).collect();
+        run.report(Time::ZERO, 0, rule(&left).map(|rule| Violation::new(rule, "")), ())
+    };
+    minimize(&simulate(Run::new(0)), &simulate)
+}
 
 #[test]
-fn what_is_left_fails_and_nothing_less_does() {
-    let fails = |left: &[usize]| left.contains(&3) && left.contains(&17);
-    assert_eq!(minimize((0..40).collect(), fails), [3, 17]);
-    assert_eq!(minimize((0..40).collect(), |_| true), [0_usize; 0]);
+fn only_the_faults_that_are_needed_remain() {
+    assert_eq!(smallest(|left| (left.contains(&3) && left.contains(&17)).then_some("a")), [3, 17]);
+    assert_eq!(smallest(|_| Some("a")), [0_usize; 0]);
+}
+
+#[test]
+fn another_violation_does_not_count() {
+    assert_eq!(smallest(|left| Some(if left.contains(&5) { "a" } else { "b" })), [5]);
 }

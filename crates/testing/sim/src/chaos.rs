@@ -2,7 +2,7 @@
 
 use crate::client::Phase;
 use crate::events::{Event, Step, World};
-use crate::options::Fault;
+use sim_kit::Fault;
 use std::time::Duration;
 use storage::simulated::Operation;
 
@@ -15,40 +15,43 @@ impl World {
         let next = self.around(self.options.fault_every);
         self.schedule(next.max(Duration::from_millis(1)), Event::Fault);
         let fault = *self.rng.pick(&self.options.faults);
-        self.strike(0, fault);
+        if self.run.admits(self.now, fault) {
+            self.strike(0, fault);
+        }
         Ok(())
     }
 
     /// Lets the fault happen, if it is possible now.
     pub(crate) fn strike(&mut self, member: usize, fault: Fault) {
         self.note("fault", fault as u64, member as u64, &[]);
-        self.show(|| format!("{fault:?}"));
-        if self.sites[member].host.is_some() && self.hit(member, fault) {
+        self.run.trace.record(self.now, || sim_kit::Event::Fault { fault, member });
+        if self.sites[member].host.is_some() && self.hit(member, fault, None) {
             *self.reached.faults.entry(fault).or_default() += 1;
         }
     }
 
-    /// Lets the fault happen. Returns whether it was possible now.
-    fn hit(&mut self, member: usize, fault: Fault) -> bool {
+    /// Injects a fault, and returns whether it was possible. Without `lasts` it draws a duration.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the other faults need an ensemble")]
+    pub(crate) fn hit(&mut self, member: usize, fault: Fault, lasts: Option<Duration>) -> bool {
         if let Some(was_possible) = self.hit_app(fault) {
             return was_possible;
         }
         let site = &mut self.sites[member];
         match fault {
-            Fault::PowerLoss if self.rng.one_in(2) => {
+            Fault::PowerLoss if lasts.is_none() && self.rng.one_in(2) => {
                 // The power goes off between two of the member's next steps.
                 site.boundary = Some(self.rng.below(12));
             }
             Fault::PowerLoss => self.crash(member, true),
-            Fault::Fuse if self.rng.one_in(2) => {
+            Fault::PowerLossInWrite if self.rng.one_in(2) => {
                 site.disk.set_fuse_at(Operation::Sync, self.rng.below(6));
             }
-            Fault::Fuse => site.disk.set_fuse(Some(self.rng.below(20))),
+            Fault::PowerLossInWrite => site.disk.set_fuse(Some(self.rng.below(20))),
             Fault::Kill => self.crash(member, false),
             Fault::Wipe => return self.wipe(member),
             // The rest of both faults happens while the member is down.
             Fault::RecoveryCrash | Fault::BitFlip => self.crash(member, true),
-            Fault::LinkLoss => return self.lose_a_link(),
+            Fault::ClientDisconnect => return self.lose_a_link(),
             Fault::SlowClient => return self.slow_a_client(),
             Fault::SilentClient => {
                 let index = self.rng.below(self.clients.len() as u64) as usize;
@@ -56,8 +59,8 @@ impl World {
                 let lasts = self.between(timeout / 2, timeout * 2 + self.options.tick * 2);
                 self.clients[index].silent_until = self.now + lasts;
             }
-            Fault::SlowSync => {
-                let lasts = self.around(Duration::from_millis(800));
+            Fault::SlowDisk => {
+                let lasts = lasts.unwrap_or_else(|| self.around(Duration::from_millis(800)));
                 self.sites[member].slow_sync_until = self.now + lasts;
             }
             Fault::SyncError => site.disk.plan_error(Operation::Sync, self.rng.below(6)),
@@ -73,45 +76,14 @@ impl World {
                 site.disk.inner().set_capacity(Some(used + spare));
             }
             Fault::Pause => {
-                let lasts = self.around(Duration::from_millis(500));
-                let site = &mut self.sites[member];
-                site.paused_until = site.paused_until.max(self.now + lasts);
-                site.stalled_at = site.paused_until;
+                let lasts = lasts.unwrap_or_else(|| self.around(Duration::from_millis(500)));
+                self.pause(member, lasts);
             }
-            Fault::ClockJump => {
+            Fault::WallClockJump => {
                 let hours = self.rng.between(0, 8) as i64 - 4;
                 site.wall_offset += hours * 3_600_000 + self.rng.below(1000) as i64;
             }
-            Fault::Isolate
-            | Fault::IsolateLeader
-            | Fault::Halves
-            | Fault::Bridge
-            | Fault::Ring
-            | Fault::OneWay
-            | Fault::OneLink
-            | Fault::Flapping
-            | Fault::SlowPeer
-            | Fault::PeerLoss
-            | Fault::LeaderBoundary
-            | Fault::RollingRestart
-            | Fault::MassRestart
-            | Fault::ClockRate
-            | Fault::TimeJump
-            | Fault::Reconfigure
-            | Fault::ProgramPause
-            | Fault::ProgramKill
-            | Fault::ProgramClock
-            | Fault::LostRequest
-            | Fault::LostAnswer
-            | Fault::ClientPartition
-            | Fault::LonelyServer
-            | Fault::ChangeSetting
-            | Fault::ClockSkew
-            | Fault::OneWayDial
-            | Fault::SlowMember
-            | Fault::EditMembers
-            | Fault::Diverge
-            | Fault::Meddling => return self.hit_ensemble(member, fault),
+            _ => return self.hit_ensemble(member, fault, lasts),
         }
         // A member does not restart by itself after an error of its disk: an operator has to do it.
         let host = self.sites[member].host.as_ref();
@@ -120,6 +92,12 @@ impl World {
             self.crash(member, power);
         }
         true
+    }
+
+    pub(crate) fn pause(&mut self, member: usize, lasts: Duration) {
+        let site = &mut self.sites[member];
+        site.paused_until = site.paused_until.max(self.now + lasts);
+        site.stalled_at = site.paused_until;
     }
 
     fn lose_a_link(&mut self) -> bool {

@@ -1,19 +1,14 @@
 //! The command line of the simulators: runs many seeds, or replays one with its trace.
 
-use crate::commits;
 use crate::exploring::Given;
 use crate::options::Options;
-use crate::outages;
-use crate::report::Report;
-use crate::{
-    members_damaged, members_over, minimize, options, recipes, run, run_keeping, run_tracing,
-};
+use crate::report::Reached;
+use crate::{commits, gossip, members_damaged, members_over, options, outages, recipes, simulate};
 use broadcast::EngineKind;
 use clap::builder::PossibleValuesParser;
 use clap::{Args, ValueEnum};
-use protocol_sim::engines::{PaxosSubject, RaftSubject, Subject, TotemSubject, ZabSubject};
-use sim_kit::Campaign;
-use sim_kit::strikes;
+use protocol_sim::engines::{self, PaxosSubject, RaftSubject, TotemSubject, ZabSubject};
+use sim_kit::{Campaign, Counts, Report, Run, Trace, minimize};
 use std::io::{BufWriter, Write};
 use std::process::ExitCode;
 
@@ -71,6 +66,8 @@ pub struct Arguments {
     quiet: bool,
     #[command(flatten)]
     exploration: Given,
+    #[command(flatten)]
+    cluster: gossip::Cluster,
 }
 
 /// What is simulated.
@@ -90,6 +87,10 @@ pub enum What {
     Outages,
     /// A transaction over several databases whose coordinator dies, or whose network is cut
     Commit,
+    /// Clusters of agents that detect failures by gossip (SWIM)
+    Gossip,
+    /// How fast gossip spreads a change in a large cluster, and what it costs
+    GossipLatency,
 }
 
 #[derive(Clone, Debug)]
@@ -104,45 +105,57 @@ fn indices(text: &str) -> Result<Indices, String> {
 }
 
 impl Arguments {
-    /// Does what the command line asks for. Without a word about what to simulate, it is `usually`.
+    /// Runs the command. `default` is simulated if the command line names nothing.
     #[must_use]
-    pub fn run(&self, usually: What) -> ExitCode {
-        let what = self.what.unwrap_or(usually);
-        let went_well = match (what, self.replay) {
-            (What::Explore, _) => self.exploration.of(self.engine()),
-            (What::Outages, _) => {
-                outages::print();
-                true
+    pub fn run(&self, default: What) -> ExitCode {
+        match self.simulate(self.what.unwrap_or(default)) {
+            Ok(true) => ExitCode::SUCCESS,
+            Ok(false) => ExitCode::FAILURE,
+            Err(error) => {
+                eprintln!("sim: {error}");
+                ExitCode::from(2)
             }
-            (What::Commit, Some(seed)) => commits::replay(self.protocol, seed),
-            (What::Commit, None) => commits::show(self.protocol, &self.campaign(50)),
-            (What::Engines, _) => match self.engine() {
-                EngineKind::Zab => self.engines::<ZabSubject>(),
-                EngineKind::Raft => self.engines::<RaftSubject>(),
-                EngineKind::Paxos => self.engines::<PaxosSubject>(),
-                EngineKind::Totem => self.engines::<TotemSubject>(),
-            },
-            (What::Members | What::Recipes | What::Standalone, Some(seed)) => {
-                match self.replay(what, seed) {
-                    Ok(went_well) => went_well,
-                    Err(error) => {
-                        eprintln!("sim: {error}");
-                        return ExitCode::from(2);
-                    }
-                }
-            }
-            (What::Members | What::Recipes | What::Standalone, None) => self.many(what),
-        };
-        if went_well { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+        }
     }
 
-    fn draw(&self, what: What, seed: u64) -> Options {
+    /// Returns whether all invariants held.
+    fn simulate(&self, what: What) -> Result<bool, String> {
+        let engine = self.engine();
         match what {
-            What::Standalone => options(seed),
-            What::Recipes => recipes(seed, self.engine(), self.recipe.as_deref()),
-            _ if self.damage && self.engine() == EngineKind::Zab => members_damaged(seed),
-            What::Members | What::Engines | What::Explore | What::Outages | What::Commit => {
-                members_over(self.engine(), seed)
+            What::Standalone => self.servers(what, &options),
+            What::Members if self.damage && engine == EngineKind::Zab => {
+                self.servers(what, &members_damaged)
+            }
+            What::Members => self.servers(what, &|seed| members_over(engine, seed)),
+            What::Recipes => {
+                self.servers(what, &|seed| recipes(seed, engine, self.recipe.as_deref()))
+            }
+            What::Engines => {
+                let simulate = match engine {
+                    EngineKind::Zab => engines::simulate::<ZabSubject>,
+                    EngineKind::Raft => engines::simulate::<RaftSubject>,
+                    EngineKind::Paxos => engines::simulate::<PaxosSubject>,
+                    EngineKind::Totem => engines::simulate::<TotemSubject>,
+                };
+                self.seeded(what, &simulate, &|_, failed| format!("{failed} failed"))
+            }
+            What::Commit => {
+                if self.replay.is_none() && !self.quiet {
+                    print!("{}", self.protocol.worst_cases());
+                }
+                self.seeded(what, &|run| self.protocol.simulate(run), &|_, n| format!("{n} failed"))
+            }
+            What::Gossip => self.seeded(what, &protocol_sim::gossip::simulate, &|sum, failed| {
+                format!("{} seeds, {failed} failed", sum.runs)
+            }),
+            What::GossipLatency => {
+                print!("{}", self.cluster.measure(self.seed.unwrap_or(1))?);
+                Ok(true)
+            }
+            What::Explore => Ok(self.exploration.of(engine)),
+            What::Outages => {
+                outages::print();
+                Ok(true)
             }
         }
     }
@@ -152,118 +165,92 @@ impl Arguments {
         named.expect("the command line takes only these names")
     }
 
-    fn campaign(&self, twice: u64) -> Campaign {
+    fn servers(&self, what: What, draw: &(dyn Fn(u64) -> Options + Sync)) -> Result<bool, String> {
+        let simulate = |run: Run| {
+            let options = draw(run.seed);
+            simulate(run, options)
+        };
+        self.seeded(what, &simulate, &|Reached { runs, refused_starts, .. }, failed| {
+            format!("{runs} seeds, {failed} failed, {refused_starts} ended in a refused start")
+        })
+    }
+
+    /// Runs many seeds of a simulator, or replays one. `last_line` gets the sum of all runs and the
+    /// number of failures.
+    fn seeded<C: Counts>(
+        &self,
+        what: What,
+        simulate: &(dyn Fn(Run) -> Report<C> + Sync),
+        last_line: &dyn Fn(&C, usize) -> String,
+    ) -> Result<bool, String> {
+        if let Some(seed) = self.replay {
+            return self.replay(what, seed, simulate);
+        }
         let threads = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
-        Campaign {
+        let campaign = Campaign {
             from: self.seed.unwrap_or(self.from),
             seeds: if self.seed.is_some() { 1 } else { self.seeds },
             threads: self.threads.unwrap_or(threads),
-            twice,
+            twice: if what == What::Engines { 100 } else { 50 },
             failures_max: self.failures,
-        }
-    }
-
-    fn engines<S: Subject>(&self) -> bool {
-        match self.replay {
-            Some(seed) => self.replay_engines::<S>(seed),
-            None => self.many_engines::<S>(),
-        }
-    }
-
-    fn replay_engines<S: Subject>(&self, seed: u64) -> bool {
-        let strikes = self.strikes.as_ref().map(|Indices(strikes)| &**strikes);
-        let (text, well) =
-            protocol_sim::engines::replay::<S>(seed, strikes, self.lines, self.minimize);
-        println!("{text}");
-        well
-    }
-
-    fn many_engines<S: Subject>(&self) -> bool {
-        let campaign = self.campaign(100);
-        let (counts, failed) = campaign.run(protocol_sim::engines::run_seed::<S>);
-        println!("{counts}");
+        };
+        let (sum, failed) = campaign.run(|seed| simulate(Run::new(seed)));
         for report in &failed {
-            if let Some((at, violation)) = &report.violation {
-                let (seed, ms) = (report.seed, at.as_millis());
-                println!("seed {seed}: VIOLATED at {ms} ms: {violation}");
-                let name = S::NAME;
-                println!(
-                    "  replay: sim engines --engine {name} --replay {seed} --lines 200 --minimize"
-                );
-            }
-        }
-        println!("{} failed", failed.len());
-        failed.is_empty()
-    }
-
-    fn many(&self, what: What) -> bool {
-        let campaign = self.campaign(50);
-        let (sum, failed) = campaign.run(|seed| run(seed, self.draw(what, seed)));
-        for report in &failed {
-            println!("{report}");
+            let replay = self.replay_command(what, report.seed);
+            println!("{}\n  replay: {replay} --minimize", report.verdict());
         }
         if !self.quiet {
             println!("{sum}");
         }
-        println!(
-            "{} seeds, {} failed, {} ended in a refused start",
-            sum.runs,
-            failed.len(),
-            sum.refused_starts
+        println!("{}", last_line(&sum, failed.len()));
+        Ok(failed.is_empty())
+    }
+
+    fn replay<C: Counts>(
+        &self,
+        what: What,
+        seed: u64,
+        simulate: &dyn Fn(Run) -> Report<C>,
+    ) -> Result<bool, String> {
+        let trace = match self.trace.as_deref() {
+            Some(path) => Trace::written(trace_to(path)?),
+            // These runs are short, so their whole trace is the default.
+            None if what == What::Commit && self.lines == 0 => Trace::last(usize::MAX),
+            None => Trace::last(self.lines),
+        };
+        let only = self.strikes.as_ref().map(|Indices(only)| only.clone());
+        let report = simulate(Run::with(seed, only, trace));
+        println!("{report}");
+        if report.violation.is_some() && self.minimize {
+            let only = minimize(&report, simulate);
+            let numbers: Vec<String> = only.iter().map(usize::to_string).collect();
+            let list = if numbers.is_empty() { "none".to_owned() } else { numbers.join(",") };
+            println!(
+                "minimized:\n{}",
+                simulate(Run::with(seed, Some(only), Trace::last(self.lines)))
+            );
+            println!("  smallest: {} --strikes {list} --trace", self.replay_command(what, seed));
+        }
+        Ok(report.violation.is_none())
+    }
+
+    /// The command that repeats a seed of this run.
+    fn replay_command(&self, what: What, seed: u64) -> String {
+        let mut words = vec!["quorate sim".to_owned(), name_of(&what)];
+        if what == What::Commit {
+            words.push(format!("--protocol {}", name_of(&self.protocol)));
+        }
+        words.extend(
+            (self.engine() != EngineKind::Zab).then(|| format!("--engine {}", self.engine)),
         );
-        failed.is_empty()
+        words.extend(self.recipe.iter().map(|recipe| format!("--recipe {recipe}")));
+        words.extend(self.damage.then(|| "--damage".to_owned()));
+        format!("{} --replay {seed}", words.join(" "))
     }
+}
 
-    fn replay(&self, what: What, seed: u64) -> Result<bool, String> {
-        let mut options = self.draw(what, seed);
-        if let Some(Indices(kept)) = &self.strikes {
-            options = options.with_strikes(kept);
-        }
-        println!("seed {seed}: {options}");
-        let report = match self.trace.as_deref() {
-            None => run_keeping(seed, options.clone(), self.lines),
-            Some(path) => run_tracing(seed, options.clone(), trace_to(path)?),
-        };
-        report.lines.iter().for_each(|line| println!("{line}"));
-        println!("{}\n{report}", report.reached);
-        let failed = report.violation().is_some();
-        if failed && self.minimize {
-            self.smaller(what, report);
-        }
-        Ok(!failed)
-    }
-
-    fn smaller(&self, what: What, failing: Report) {
-        let Report { seed, ref options, .. } = failing;
-        if what == What::Standalone {
-            let Some(smallest) = minimize(seed, options.clone()) else { return };
-            println!("smallest: {smallest}");
-            let again = run_keeping(seed, smallest.options, self.lines.max(200));
-            again.lines.iter().for_each(|line| println!("{line}"));
-            return;
-        }
-        let rule = failing.violation().map(|violation| violation.rule);
-        let numbers = match &self.strikes {
-            Some(Indices(kept)) => kept.clone(),
-            None => (0..options.ensemble.as_ref().map_or(0, |e| e.strikes.len())).collect(),
-        };
-        let all = self.draw(what, seed);
-        let fails = |kept: &[usize]| {
-            let report = run(seed, all.with_strikes(kept));
-            report.violation().map(|violation| violation.rule) == rule
-        };
-        let kept = strikes::minimize(numbers, fails);
-        let smallest = all.with_strikes(&kept);
-        for (number, strike) in kept.iter().zip(smallest.strikes()) {
-            println!("strike {number} at {} ms: {:?}", strike.at.as_millis(), strike.fault);
-        }
-        let report = run_keeping(seed, smallest, self.lines);
-        report.lines.iter().for_each(|line| println!("{line}"));
-        let words: Vec<String> = kept.iter().map(usize::to_string).collect();
-        let list = if words.is_empty() { "none".to_owned() } else { words.join(",") };
-        let scenario = report.options.scenario();
-        println!("{report}\n  smallest: sim {scenario} --replay {seed} --strikes {list} --trace");
-    }
+fn name_of(value: &impl ValueEnum) -> String {
+    value.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
 }
 
 #[allow(clippy::disallowed_types)] // nothing that is simulated writes there

@@ -3,7 +3,7 @@
 use atomic_commit::Protocol;
 use clap::ValueEnum;
 use protocol_sim::commit::{Report, run_fleet, run_seed, tell};
-use sim_kit::{Campaign, Lines};
+use sim_kit::Run;
 
 /// The protocols, as the command line names them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -31,34 +31,15 @@ impl Name {
         }
     }
 
-    fn run(self, seed: u64, lines: Lines) -> Report {
+    pub(crate) fn simulate(self, run: Run) -> Report {
         match self.protocol() {
-            Some(protocol) => run_seed(protocol, false, seed, lines),
-            None => run_fleet(seed, lines),
+            Some(protocol) => run_seed(protocol, false, run),
+            None => run_fleet(run),
         }
     }
-}
 
-/// Prints what happens in the worst moments, and then runs seeds with random faults. Returns whether
-/// no rule was broken by these.
-pub(crate) fn show(name: Name, campaign: &Campaign) -> bool {
-    if let Some(protocol) = name.protocol() {
-        print!("{}", tell(protocol));
+    /// What happens if the coordinator dies, or the network splits, at the worst moment.
+    pub(crate) fn worst_cases(self) -> String {
+        self.protocol().map(tell).unwrap_or_default()
     }
-    let (reached, failed) = campaign.run(|seed| name.run(seed, Lines::Nowhere));
-    println!("{} runs with random faults: {reached}", campaign.seeds);
-    for report in &failed {
-        println!("seed {}: {}", report.seed, report.breach.as_deref().unwrap_or_default());
-    }
-    failed.is_empty()
-}
-
-/// Runs one seed, and prints all that happens.
-pub(crate) fn replay(name: Name, seed: u64) -> bool {
-    let report = name.run(seed, Lines::Written(Box::new(std::io::stdout())));
-    println!("{}", report.reached);
-    if let Some(breach) = &report.breach {
-        println!("{breach}");
-    }
-    report.breach.is_none()
 }

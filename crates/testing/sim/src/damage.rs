@@ -5,10 +5,10 @@
 //! a new one.
 
 use crate::events::{Step, World};
-use crate::options::Fault;
 use crate::power::PoweredDisk;
 use base::Zxid;
 use checker::Violation;
+use sim_kit::Fault;
 use std::path::PathBuf;
 use storage::simulated::MetadataMode;
 use storage::{Disk, list_logs, list_snapshots};

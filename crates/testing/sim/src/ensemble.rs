@@ -3,7 +3,7 @@
 
 mod engine;
 
-use crate::options::{Fault, Options};
+use crate::options::Options;
 use crate::reconfigure::operator_id;
 use base::{NodeId, Rng, Time};
 use broadcast::{EngineKind, Order, Store};
@@ -11,6 +11,7 @@ use checker::Configuration;
 use keeper::LocalSessions;
 use node::{EngineConfig, RecentLimits};
 use protocol_sim::engines::{Setup, draw_limits, membership};
+use sim_kit::Fault;
 use sim_kit::chance::log_uniform;
 use sim_kit::net::{DatagramFaults, Manners, Net};
 use sim_kit::strikes::{self, Strike};
@@ -28,7 +29,7 @@ pub struct Ensemble {
     /// The engine that puts the transactions into one order.
     pub engine: Engine,
     /// The planned faults, by time.
-    pub strikes: Vec<Strike<Fault>>,
+    pub strikes: Vec<Strike>,
     /// The mean time from one member to another.
     pub latency: Duration,
     /// How often only a part of what has arrived is read at once, in percent.
@@ -143,7 +144,7 @@ impl Ensemble {
         let limits = draw_limits(tick, rng);
         let unit = limits.sync_time().as_nanos() as u64;
         let duration = unit * rng.between(8, 25);
-        let strikes = strikes::draw(rng, &Fault::AMONG_OTHERS, unit, duration);
+        let strikes = strikes::draw(rng, &crate::faults::ENSEMBLE, unit, duration);
         let changes = strikes.iter().any(|strike| strike.fault == Fault::Reconfigure);
         let others = if changes { rng.between(0, 2) } else { 0 };
         let first = voters + observers + 1;
@@ -173,15 +174,15 @@ impl Ensemble {
     fn draw_damage(&mut self, rng: &mut Rng, duration: Duration) {
         let unit = self.limits.sync_time().as_nanos() as u64;
         let duration = duration.as_nanos() as u64;
-        self.strikes.extend(strikes::draw(rng, &Fault::OF_DISKS, unit, duration));
+        self.strikes.extend(strikes::draw(rng, &crate::faults::DISKS, unit, duration));
         self.strikes.sort_by_key(|strike| strike.at);
     }
 
-    /// Adds the faults of [`Fault::OF_OPERATIONS`]. They last, so they are rarer than the others.
+    /// Adds the faults of [`crate::faults::OPERATIONS`]. They last, so they are rarer than the others.
     fn draw_operations(&mut self, rng: &Rng, duration: Duration) {
         let unit = self.limits.sync_time().as_nanos() as u64 * 3;
         let (rng, duration) = (&mut rng.clone().fork(), duration.as_nanos() as u64);
-        self.strikes.extend(strikes::draw(rng, &Fault::OF_OPERATIONS, unit, duration));
+        self.strikes.extend(strikes::draw(rng, &crate::faults::OPERATIONS, unit, duration));
         self.strikes.sort_by_key(|strike| strike.at);
     }
 
@@ -249,19 +250,8 @@ impl Ensemble {
 impl Options {
     /// The planned faults.
     #[must_use]
-    pub fn strikes(&self) -> &[Strike<Fault>] {
+    pub fn strikes(&self) -> &[Strike] {
         self.ensemble.as_ref().map_or(&[], |ensemble| &ensemble.strikes)
-    }
-
-    /// The same options with only these of the planned faults.
-    #[must_use]
-    pub fn with_strikes(&self, kept: &[usize]) -> Options {
-        let mut options = self.clone();
-        if let Some(ensemble) = &mut options.ensemble {
-            let all = std::mem::take(&mut ensemble.strikes);
-            ensemble.strikes = kept.iter().filter_map(|at| all.get(*at).copied()).collect();
-        }
-        options
     }
 
     /// Draws the options of an ensemble over ZAB.

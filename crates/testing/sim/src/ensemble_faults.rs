@@ -1,20 +1,15 @@
 //! Faults of an ensemble: what each planned one does to the world, and how it ends.
 
 use crate::events::{Event, Step, World};
-use crate::options::Fault;
 use base::Rng;
 use sim_kit::chance::log_uniform;
-use sim_kit::clock::UNIT;
-use sim_kit::partition::Cut;
+use sim_kit::{Command, Fault, Simulation};
 use std::time::Duration;
 
 /// A later part of a fault, which is mostly its end.
 #[derive(Clone, Debug)]
 pub(crate) enum Mend {
-    Unblock(Vec<(usize, usize)>),
-    Block(Vec<(usize, usize)>, Duration),
-    Unslow(usize),
-    Rate(usize),
+    Command(Command),
     /// A member is told that it will be stopped, so that it can hand over.
     Leave(usize),
     /// A member is stopped and started again.
@@ -37,42 +32,25 @@ impl World {
     }
 
     /// Lets a fault happen that only an ensemble can have. Returns whether it was possible now.
-    pub(crate) fn hit_ensemble(&mut self, member: usize, fault: Fault) -> bool {
-        let count = self.sites.len();
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the kit implements the others")]
+    pub(crate) fn hit_ensemble(
+        &mut self,
+        member: usize,
+        fault: Fault,
+        lasts: Option<Duration>,
+    ) -> bool {
         let patience = self.options.manners().patience;
         let unit = patience.as_nanos() as u64;
-        let hold = Duration::from_nanos(log_uniform(&mut self.rng, unit / 10, unit * 10));
+        let drawn = Duration::from_nanos(log_uniform(&mut self.rng, unit / 10, unit * 10));
+        let hold = lasts.unwrap_or(drawn);
         match fault {
-            Fault::Isolate => self.cut(Cut::Isolate, member, hold),
-            Fault::IsolateLeader => self.cut(Cut::Primary, member, hold),
-            Fault::Halves => self.cut(Cut::Halves, member, hold),
-            Fault::Bridge => self.cut(Cut::Bridge, member, hold),
-            Fault::Ring => self.cut(Cut::Ring, member, hold),
-            Fault::OneWay => self.cut(Cut::OneWay, member, hold),
-            Fault::OneLink => self.cut(Cut::OneLink, member, hold),
-            Fault::Flapping => self.flap(member, hold),
-            Fault::SlowPeer => {
-                let pair = self.net.pair(member, self.rng.below(count as u64) as usize);
-                self.net.slow[pair] = log_uniform(&mut self.rng, 2, 200);
-                self.schedule(hold, Event::Mend(Mend::Unslow(pair)));
-            }
-            Fault::PeerLoss => return self.break_connections(),
+            Fault::LinkReset => return self.break_connections(),
             Fault::LeaderBoundary => {
                 let Some(leader) = self.leader() else { return false };
                 self.sites[leader].boundary = Some(self.rng.below(40));
             }
             Fault::RollingRestart => self.restart_each(hold),
             Fault::MassRestart => self.crash_all(patience),
-            Fault::ClockRate => {
-                let rate = self.rng.between(UNIT / 2, UNIT * 2);
-                self.set_rate(member, rate);
-                self.schedule(hold, Event::Mend(Mend::Rate(member)));
-            }
-            Fault::TimeJump => {
-                let now = self.now;
-                self.sites[member].clock.jump(now, hold);
-                self.wake_for_deadline(member);
-            }
             Fault::Reconfigure => return self.reconfigure(),
             Fault::ChangeSetting => self.change_setting(hold),
             Fault::EditMembers => return self.edit_members(hold),
@@ -80,58 +58,18 @@ impl World {
             Fault::ClockSkew => self.skew_clock(member),
             Fault::OneWayDial => return self.dial_one_way(member, hold),
             Fault::SlowMember => self.slow_down(member),
-            Fault::PowerLoss
-            | Fault::Fuse
-            | Fault::Kill
-            | Fault::RecoveryCrash
-            | Fault::LinkLoss
-            | Fault::SlowClient
-            | Fault::SilentClient
-            | Fault::SlowSync
-            | Fault::SyncError
-            | Fault::WriteError
-            | Fault::DiskFull
-            | Fault::Pause
-            | Fault::ClockJump
-            | Fault::BitFlip
-            | Fault::Wipe
-            | Fault::ProgramPause
-            | Fault::ProgramKill
-            | Fault::ProgramClock
-            | Fault::LostRequest
-            | Fault::LostAnswer
-            | Fault::ClientPartition
-            | Fault::LonelyServer
-            | Fault::Meddling => return false, // `chaos` has these
+            // With `lasts`, the kit has passed the fault on to this simulator already.
+            _ => return lasts.is_none() && self.inject_common(fault, member, hold),
         }
         true
     }
 
-    /// The member that leads, if there is one.
-    pub(crate) fn leader(&self) -> Option<usize> {
-        self.sites.iter().position(crate::site::Site::leads)
-    }
-
-    pub(crate) fn cut(&mut self, cut: Cut, member: usize, hold: Duration) {
-        let primary = self.leader().unwrap_or(member);
-        let pairs = cut.pairs(self.sites.len(), member, primary, &mut self.rng);
-        self.block_for(pairs, hold);
-    }
-
-    fn block_for(&mut self, pairs: Vec<(usize, usize)>, hold: Duration) {
-        self.net.block(&pairs);
-        self.schedule(hold, Event::Mend(Mend::Unblock(pairs)));
-    }
-
-    /// Blocks and restores the connection of a pair many times.
-    fn flap(&mut self, member: usize, hold: Duration) {
-        let other = (member + 1) % self.sites.len();
-        let times = self.rng.between(3, 12) as u32;
-        for turn in 0..times {
-            let both = vec![(member, other), (other, member)];
-            let at = hold / times * turn;
-            self.schedule(at, Event::Mend(Mend::Block(both, hold / times / 2)));
-        }
+    /// Injects a fault that the kit implements, with the world's random numbers.
+    pub(crate) fn inject_common(&mut self, fault: Fault, member: usize, hold: Duration) -> bool {
+        let mut rng = self.rng.clone();
+        let is_done = self.inject(fault, member, hold, &mut rng);
+        self.rng = rng;
+        is_done.expect("commands for links and clocks run no member")
     }
 
     fn break_connections(&mut self) -> bool {
@@ -183,13 +121,7 @@ impl World {
             return Ok(()); // all faults have ended already
         }
         match mend {
-            Mend::Unblock(pairs) => {
-                self.net.unblock(self.now, &pairs);
-                self.plan_net();
-            }
-            Mend::Block(pairs, hold) => self.block_for(pairs, hold),
-            Mend::Unslow(pair) => self.net.slow[pair] = 1,
-            Mend::Rate(member) => self.set_rate(member, UNIT),
+            Mend::Command(command) => return self.apply(command).map(drop),
             // A real server does the same when it has to stop. Under some engines a leader then
             // hands over.
             Mend::Leave(member) => {

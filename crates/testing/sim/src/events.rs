@@ -12,17 +12,17 @@ use crate::ensemble::Ensemble;
 use crate::ledger::Ledger;
 use crate::options::Options;
 use crate::programs::Program;
-use crate::report::{Ending, Reached, Report};
+use crate::report::{Reached, Report};
 use crate::scaling::Files;
 use crate::shown::Shown;
 use crate::site::Site;
 use base::{ConnectionId, NodeId, Rng, Time, WallTime};
 use broadcast::LinkId;
 use checker::{Connection, Frame, History, ModelConfig, SeenTree, Violation};
-use sim_kit::Lines;
 use sim_kit::chance;
 use sim_kit::hash::{hash_bytes, mix};
 use sim_kit::net::{self, Net};
+use sim_kit::{Queue, Run};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 use storage::simulated::MetadataMode;
@@ -140,8 +140,7 @@ pub(crate) struct World {
     pub(crate) options: Options,
     pub(crate) rng: Rng,
     pub(crate) now: Time,
-    queue: BTreeMap<(Time, u64), Event>,
-    sequence: u64,
+    queue: Queue<Event>,
     pub(crate) sites: Vec<Site>,
     pub(crate) net: Net,
     pub(crate) clients: Vec<Client>,
@@ -183,16 +182,22 @@ pub(crate) struct World {
     pub(crate) healed_at: Time,
     pub(crate) settle_by: Time,
     pub(crate) reached: Reached,
-    pub(crate) ending: Option<Ending>,
+    pub(crate) has_ended: bool,
+    /// Whether a caller drives the world. A member that crashed then stays down until it is started.
+    pub(crate) is_manual: bool,
     hash: u64,
-    pub(crate) lines: Lines,
+    pub(crate) run: Run,
 }
 
 pub(crate) type Step = Result<(), Violation>;
 
 impl World {
     /// A world before the first start of a member.
-    pub(crate) fn new(seed: u64, options: Options, lines: Lines) -> World {
+    pub(crate) fn new(mut run: Run, mut options: Options) -> World {
+        run.parameters = options.to_string();
+        if let Some(ensemble) = &mut options.ensemble {
+            run.select(&mut ensemble.strikes);
+        }
         let mode = if options.strict_names { MetadataMode::Strict } else { MetadataMode::Ordered };
         let nodes = options.ensemble.as_ref().map_or(vec![NodeId(1)], Ensemble::everyone);
         let site = |node: &NodeId| Site::new(*node, mode, options.keeper(*node));
@@ -205,10 +210,9 @@ impl World {
             Ledger::default()
         };
         let mut world = World {
-            rng: Rng::new(seed ^ 0x5eed),
+            rng: Rng::new(run.seed ^ 0x5eed),
             now: Time::from_millis(1000),
-            queue: BTreeMap::new(),
-            sequence: 0,
+            queue: Queue::default(),
             net: options.net(sites.len()),
             core: (0..sites.len()).collect(),
             sites,
@@ -237,9 +241,10 @@ impl World {
             healed_at: Time::ZERO,
             settle_by: Time(u64::MAX),
             reached: Reached::default(),
-            ending: None,
+            has_ended: false,
+            is_manual: false,
             hash: 0xcbf2_9ce4_8422_2325,
-            lines,
+            run,
             options,
         };
         world.run_listed_members();
@@ -251,8 +256,7 @@ impl World {
     }
 
     pub(crate) fn schedule_at(&mut self, at: Time, event: Event) {
-        self.sequence += 1;
-        self.queue.insert((at.max(self.now), self.sequence), event);
+        self.queue.push(at.max(self.now), event);
     }
 
     /// Plans work of a member. It is dropped if the member restarts before.
@@ -262,37 +266,31 @@ impl World {
     }
 
     /// Runs until the world ends or a rule is broken, and then judges what the clients saw.
-    pub(crate) fn run(mut self, seed: u64) -> Report {
+    pub(crate) fn run(mut self) -> Report {
         let mut violation = None;
-        while self.ending.is_none()
-            && let Some(((at, _), event)) = self.queue.pop_first()
-        {
-            self.now = at;
-            self.reached.events += 1;
-            if let Err(found) = self.take(event) {
-                violation = Some(found);
-                break;
-            }
+        while violation.is_none() && !self.has_ended && self.queue.next_at().is_some() {
+            violation = self.next_event(Time(u64::MAX)).err();
             if self.reached.events > EVENTS_MAX {
-                violation = Some(Violation::new("liveness", "the run does not end"));
-                break;
+                violation.get_or_insert(Violation::new("liveness", "the run does not end"));
             }
         }
-        let ending = self.ending.take().unwrap_or(Ending::Converged);
-        let judged = self.judge();
-        let violation = violation.or(judged.err());
+        let violation = violation.or(self.judge().err());
         self.reached.epochs = self.ledger.epochs() as u64;
         self.reached.dials = self.net.dials;
         self.reached.datagrams = self.net.datagrams;
-        Report {
-            seed,
-            options: self.options,
-            ending: violation.map_or(ending, Ending::Violated),
-            at: self.now,
-            hash: self.hash,
-            reached: Reached { simulated: self.now.since(Time::ZERO), runs: 1, ..self.reached },
-            lines: self.lines.into_kept(),
-        }
+        let reached = Reached { simulated: self.now.since(Time::ZERO), runs: 1, ..self.reached };
+        self.run.report(self.now, self.hash, violation, reached)
+    }
+
+    /// Implements [`sim_kit::Simulation::step`].
+    pub(crate) fn next_event(&mut self, until: Time) -> Result<bool, Violation> {
+        let Some((at, event)) = self.queue.pop(until) else {
+            self.now = until.max(self.now);
+            return Ok(false);
+        };
+        self.now = at;
+        self.reached.events += 1;
+        self.take(event).map(|()| true)
     }
 
     fn take(&mut self, event: Event) -> Step {
@@ -436,12 +434,12 @@ impl World {
         let words = [self.now.0, hash_bytes(what.as_bytes()), a, b, hash_bytes(bytes)];
         self.hash = words.iter().fold(self.hash, |hash, word| mix(hash, *word));
         let size = bytes.len();
-        self.lines.keep(self.now, || format!("{what:<16} {a:#x} {b:#x} [{size}]"));
+        self.run.trace.detail(self.now, || format!("{what:<16} {a:#x} {b:#x} [{size}]"));
     }
 
     /// Adds a line to the trace that explains what was noted, and does not count for the hash.
     pub(crate) fn show(&mut self, line: impl FnOnce() -> String) {
-        self.lines.keep(self.now, || format!("| {}", line()));
+        self.run.trace.detail(self.now, || format!("| {}", line()));
     }
 
     pub(crate) fn between(&mut self, low: Duration, high: Duration) -> Duration {

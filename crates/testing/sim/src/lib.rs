@@ -20,9 +20,11 @@ mod ensemble_faults;
 pub mod epochs;
 mod events;
 mod exploring;
+pub mod faults;
+mod gossip;
 pub mod ledger;
 mod lifecycle;
-mod minimize;
+mod manual;
 mod observe;
 mod operations;
 mod options;
@@ -48,16 +50,17 @@ mod workload;
 pub use apps::{Apps, recipe_names};
 pub use command::{Arguments, What};
 pub use ensemble::{Engine, Ensemble, OtherEngine, Udp};
-pub use minimize::minimize;
-pub use options::{Fault, Options};
-pub use report::{Ending, Reached, Report};
+pub use manual::{ServerState, manual};
+pub use options::Options;
+pub use report::{Reached, Report};
+pub use sim_kit::Fault;
 
 use base::{Rng, Time};
 use broadcast::EngineKind;
 use client::Client;
 use events::{Event, World};
 use keeper::LocalSessions;
-use sim_kit::Lines;
+use sim_kit::Run;
 use std::time::Duration;
 
 /// The options that a seed draws for a server alone.
@@ -93,23 +96,13 @@ pub fn recipes(seed: u64, engine: EngineKind, recipe: Option<&str>) -> Options {
 /// Runs one seed.
 #[must_use]
 pub fn run(seed: u64, options: Options) -> Report {
-    run_showing(seed, options, Lines::Nowhere)
+    simulate(Run::new(seed), options)
 }
 
-/// Runs one seed, and keeps the last `lines` lines of its trace.
+/// Performs a run with these options.
 #[must_use]
-pub fn run_keeping(seed: u64, options: Options, lines: usize) -> Report {
-    run_showing(seed, options, Lines::last(lines))
-}
-
-/// Runs one seed, and writes a line for each event.
-#[must_use]
-pub fn run_tracing(seed: u64, options: Options, to: Box<dyn std::io::Write>) -> Report {
-    run_showing(seed, options, Lines::Written(to))
-}
-
-fn run_showing(seed: u64, options: Options, lines: Lines) -> Report {
-    let mut world = World::new(seed, options, lines);
+pub fn simulate(run: Run, options: Options) -> Report {
+    let mut world = World::new(run, options);
     add_clients(&mut world);
     world.add_apps();
     let strikes: Vec<Time> = { world.options.ensemble.iter() }
@@ -124,7 +117,7 @@ fn run_showing(seed: u64, options: Options, lines: Lines) -> Report {
     }
     let duration = world.options.duration;
     world.schedule(duration, Event::Heal);
-    world.run(seed)
+    world.run()
 }
 
 /// Adds the clients that the options ask for.

@@ -2,9 +2,7 @@
 
 use crate::events::{Act, Event, Step, World};
 use crate::observe;
-use crate::options::Fault;
 use crate::power::PoweredDisk;
-use crate::report::Ending;
 use crate::server::Host;
 use crate::shared::Shared;
 use crate::silence::Contact;
@@ -14,6 +12,7 @@ use base::{SessionId, Zxid};
 use broadcast::{Log, Slot};
 use checker::Violation;
 use node::{CheckpointConfig, Durable, JournalFiles, Member, Recorder, SnapshotOptions, Start};
+use sim_kit::Fault;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -119,7 +118,7 @@ impl World {
         }
         if site.flipped.is_some() {
             self.reached.refused_starts += 1;
-            self.ending = Some(Ending::Refused(error.to_string()));
+            (self.reached.refusal, self.has_ended) = (Some(error.to_string()), true);
             return Ok(());
         }
         Err(Violation::new("recovery.refused", error.to_string()))
@@ -263,6 +262,7 @@ impl World {
         }
         site.host = Some(Host::new(shared, running, journal, contacts));
         site.stalled_at = self.now;
+        self.run.trace.record(self.now, || sim_kit::Event::Started { member });
         self.schedule_act(self.options.tick, member, Act::Sweep);
         self.perform(member, out)?;
         self.wake_for_deadline(member);
@@ -370,8 +370,11 @@ impl World {
             self.sites[member].recovery_fuse = Some(self.rng.below(8));
         }
         self.flip_a_bit(member);
-        let delay = self.around(Duration::from_millis(300));
-        self.schedule(delay, Event::Start { member });
+        self.run.trace.record(self.now, || sim_kit::Event::Stopped { member });
+        if !self.is_manual {
+            let delay = self.around(Duration::from_millis(300));
+            self.schedule(delay, Event::Start { member });
+        }
     }
 
     fn lose_clients(&mut self, member: usize) {

@@ -4,10 +4,11 @@
 use crate::ensemble::Ensemble;
 use crate::ensemble_faults::Mend;
 use crate::events::{Event, Step, World};
-use crate::options::Fault;
 use crate::site::WALL_AT_START;
 use base::Time;
 use checker::Violation;
+use sim_kit::Fault;
+use sim_kit::Simulation;
 use std::sync::Arc;
 use std::time::Duration;
 use wire::{CreateKind, Txn, TxnRecord};
@@ -139,7 +140,7 @@ impl World {
         self.note_expiry(&txn);
         let Txn::Delete { path, by_reaper: true } = &txn else { return Ok(()) };
         // Clocks that jump by hours are beyond what members can make up for.
-        let jumps = self.options.has(Fault::ClockJump) || self.options.has(Fault::TimeJump);
+        let jumps = self.options.has(Fault::WallClockJump) || self.options.has(Fault::ClockJump);
         match self.expiries.get(&**path) {
             Some(earliest) if self.now < *earliest && !jumps => {
                 let early = earliest.since(self.now);

@@ -28,6 +28,7 @@ pub(crate) enum Read {
 impl World {
     /// Puts the events of the net into the queue.
     pub(crate) fn plan_net(&mut self) {
+        self.net.record(self.now, &mut self.run.trace);
         for (delay, event) in std::mem::take(&mut self.net.due) {
             self.schedule(delay, Event::Net(event));
         }
@@ -217,8 +218,9 @@ impl World {
 
     /// Counts an event of the member, and adds it to the trace.
     pub(crate) fn happened(&mut self, member: usize, event: &Happened) -> Step {
-        let node = self.sites[member].node.0;
-        self.show(|| format!("{node} {event}"));
+        self.run
+            .trace
+            .record(self.now, || sim_kit::Event::Protocol { member, event: event.clone() });
         if let Happened::SessionRefused { session } = event {
             self.note_refusal(member, session.0);
         }

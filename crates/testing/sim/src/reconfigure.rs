@@ -10,6 +10,7 @@ use crate::site::Site;
 use crate::workload::Workload;
 use base::{Rng, Time};
 use checker::{Configuration, Op, Reconfiguration, Violation};
+use sim_kit::Simulation;
 use std::time::Duration;
 
 /// The operator: a client with the rights to change the members.

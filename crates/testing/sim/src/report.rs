@@ -1,23 +1,9 @@
 //! The result of a run: its options, what it reached, and how it ended.
 
-use crate::options::{Fault, Options};
-use base::Time;
-use checker::{Counts, Violation};
-use sim_kit::Ran;
+use checker::Counts;
+use sim_kit::Fault;
 use std::collections::BTreeMap;
 use std::fmt;
-
-/// How a run ended.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Ending {
-    /// All faults ended, and every client was served.
-    Converged,
-    /// A server alone refused to start on its damaged disk, for this reason. That is right, and
-    /// ends the run.
-    Refused(String),
-    /// Something happened that must never happen.
-    Violated(Violation),
-}
 
 /// Counts of what one run has reached, or many together. That a run does not fail proves little if
 /// it never came to the rare cases.
@@ -69,12 +55,13 @@ pub struct Reached {
     /// What the programs of recipes have counted.
     pub marks: BTreeMap<&'static str, u64>,
     pub judged: Counts,
+    /// Why a standalone server refused to start on its damaged disk, which is correct and ends the
+    /// run. Sums of runs do not have it.
+    pub refusal: Option<String>,
 }
 
-impl Reached {
-    /// Adds the counts of another run.
-    pub fn add(&mut self, other: &Reached) {
-        self.simulated += other.simulated;
+impl sim_kit::Counts for Reached {
+    fn add(&mut self, other: &Reached) {
         self.judged.add(&other.judged);
         for (fault, count) in &other.faults {
             *self.faults.entry(*fault).or_default() += count;
@@ -82,54 +69,12 @@ impl Reached {
         for (mark, count) in &other.marks {
             *self.marks.entry(mark).or_default() += count;
         }
-        for (sum, more) in self.counters().into_iter().zip(other.clone().counters()) {
-            *sum += *more;
-        }
-    }
-
-    fn counters(&mut self) -> [&mut u64; 40] {
-        [
-            &mut self.events,
-            &mut self.starts,
-            &mut self.power_losses,
-            &mut self.kills,
-            &mut self.crashes_at_boundaries,
-            &mut self.torn_tails,
-            &mut self.replayed,
-            &mut self.skipped_snapshots,
-            &mut self.snapshots,
-            &mut self.snapshots_failed,
-            &mut self.snapshot_steps_with_writes,
-            &mut self.purged,
-            &mut self.disk_failures,
-            &mut self.sessions,
-            &mut self.renewals,
-            &mut self.refusals,
-            &mut self.reconnects,
-            &mut self.refused_starts,
-            &mut self.runs,
-            &mut self.elections,
-            &mut self.epochs,
-            &mut self.leaders,
-            &mut self.joined,
-            &mut self.diffs,
-            &mut self.truncs,
-            &mut self.snaps,
-            &mut self.reloads,
-            &mut self.log_reads,
-            &mut self.dials,
-            &mut self.datagrams,
-            &mut self.ended,
-            &mut self.linearizable_reads,
-            &mut self.read_only_sessions,
-            &mut self.void_reads,
-            &mut self.upgrades,
-            &mut self.settings_changed,
-            &mut self.withdrawals,
-            &mut self.abandoned,
-            &mut self.replaced_disks,
-            &mut self.begun_in_memory,
-        ]
+        sim_kit::add_fields!(self, other: simulated runs events starts power_losses kills
+            crashes_at_boundaries torn_tails replayed skipped_snapshots snapshots snapshots_failed
+            snapshot_steps_with_writes purged disk_failures sessions renewals refusals reconnects
+            refused_starts elections epochs leaders joined diffs truncs snaps reloads log_reads dials
+            datagrams ended linearizable_reads read_only_sessions void_reads upgrades
+            settings_changed withdrawals abandoned replaced_disks begun_in_memory);
     }
 }
 
@@ -200,6 +145,9 @@ impl fmt::Display for Reached {
         } else {
             writeln!(f, "recipes: {}", list(&self.marks))?;
         }
+        if let Some(why) = &self.refusal {
+            writeln!(f, "start refused: {why}")?;
+        }
         let total: u64 = self.faults.values().sum();
         write!(f, "faults {total}: {}", list(&self.faults))
     }
@@ -212,74 +160,4 @@ fn list<K: fmt::Debug>(counts: &BTreeMap<K, u64>) -> String {
 }
 
 /// The result of one run.
-#[derive(Clone, Debug)]
-pub struct Report {
-    /// The seed of the run.
-    pub seed: u64,
-    /// The options of the run.
-    pub options: Options,
-    /// How the run ended.
-    pub ending: Ending,
-    /// The simulated time at which it ended.
-    pub at: Time,
-    /// The hash of all inputs and outputs. Two runs of one seed must have the same.
-    pub hash: u64,
-    /// What the run reached.
-    pub reached: Reached,
-    /// The last lines of the trace, oldest first, if they were asked for.
-    pub lines: Vec<String>,
-}
-
-impl Report {
-    /// The rule that was broken, if there is one.
-    #[must_use]
-    pub fn violation(&self) -> Option<&Violation> {
-        match &self.ending {
-            Ending::Violated(violation) => Some(violation),
-            Ending::Converged | Ending::Refused(_) => None,
-        }
-    }
-}
-
-impl Ran for Report {
-    type Sum = Reached;
-
-    fn seed(&self) -> u64 {
-        self.seed
-    }
-
-    fn hash(&self) -> u64 {
-        self.hash
-    }
-
-    fn has_failed(&self) -> bool {
-        self.violation().is_some()
-    }
-
-    fn add_to(&self, sum: &mut Reached) {
-        sum.add(&self.reached);
-    }
-
-    fn differing(self) -> Report {
-        let violation = Violation::new("determinism", "two runs of the seed differ");
-        Report { ending: Ending::Violated(violation), ..self }
-    }
-}
-
-impl fmt::Display for Report {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Report { seed, at, hash, .. } = self;
-        let ms = at.as_millis();
-        match &self.ending {
-            Ending::Converged => write!(f, "seed {seed}: converged at {ms} ms, hash {hash:016x}"),
-            Ending::Refused(why) => write!(f, "seed {seed}: start refused at {ms} ms: {why}"),
-            Ending::Violated(violation) => write!(
-                f,
-                "seed {seed}: VIOLATED at {ms} ms: {violation}\n  options: {}\n  replay: \
-                 quorate sim {} --replay {seed} --minimize",
-                self.options,
-                self.options.scenario()
-            ),
-        }
-    }
-}
+pub type Report = sim_kit::Report<Reached>;

@@ -8,6 +8,7 @@ use crate::ensemble::Engine;
 use crate::events::{Event, World};
 use checker::Configuration;
 use protocol_sim::engines::{Setup, membership};
+use sim_kit::Simulation;
 use std::time::Duration;
 
 /// What the members' files list.

@@ -7,7 +7,7 @@ use crate::workload::Workload;
 use crate::{Options, Report};
 use base::Rng;
 use checker::Op;
-use sim_kit::Lines;
+use sim_kit::Run;
 use std::time::Duration;
 use storage::simulated::Operation;
 
@@ -29,7 +29,7 @@ pub enum Blow {
 /// Plays the script, and goes on with writes and watches until the faults end.
 #[must_use]
 pub fn play(options: Options, script: Vec<Op>, blow: Blow) -> Report {
-    let mut world = World::new(SEED, options, Lines::Nowhere);
+    let mut world = World::new(Run::new(SEED), options);
     let mut workload = Workload::draw(&mut Rng::new(3), false, 600);
     (workload.writes, workload.watches) = (70, true);
     let mut client = Client::new(800, workload, None);
@@ -46,7 +46,7 @@ pub fn play(options: Options, script: Vec<Op>, blow: Blow) -> Report {
         Blow::Error(operation, position) => site.disk.plan_error(operation, position),
         Blow::Full(size) => site.disk.inner().set_capacity(Some(size)),
     }
-    world.run(SEED)
+    world.run()
 }
 
 /// The seed of all that is drawn. Any other would do.

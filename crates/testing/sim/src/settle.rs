@@ -3,7 +3,6 @@
 
 use crate::client::{Client, Phase};
 use crate::events::{Event, Step, World};
-use crate::report::Ending;
 use crate::server::Host;
 use base::Time;
 use checker::{Fate, Violation};
@@ -211,7 +210,7 @@ impl World {
             let is_whole = is_served && !client.gone;
             client.disconnected(if is_whole { Fate::Whole } else { Fate::Broken });
         }
-        self.ending = Some(Ending::Converged);
+        self.has_ended = true;
         Ok(())
     }
 }

@@ -1,14 +1,15 @@
 //! Tests of a server alone.
 
-use sim::{Ending, Fault, Options, Reached, options, run};
+use sim::{Options, Reached, options, run};
+use sim_kit::Counts;
 
 /// Runs seeds, none of which may fail.
 fn seeds(range: std::ops::Range<u64>) -> Reached {
     let mut sum = Reached::default();
     for seed in range {
         let report = run(seed, options(seed));
-        assert!(report.violation().is_none(), "{report}");
-        sum.add(&report.reached);
+        assert!(report.violation.is_none(), "{report}");
+        sum.add(&report.counts);
     }
     sum
 }
@@ -16,7 +17,7 @@ fn seeds(range: std::ops::Range<u64>) -> Reached {
 #[test]
 fn fixed_seeds_converge_and_reach_what_matters() {
     let reached = seeds(0..150);
-    for fault in Fault::ALONE {
+    for fault in sim::faults::STANDALONE {
         let is_met = reached.faults.get(&fault).is_some_and(|times| *times >= 10);
         assert!(is_met, "{fault:?} hardly happened: {reached:#?}");
     }
@@ -54,7 +55,7 @@ fn a_seed_is_a_run_byte_for_byte() {
     for seed in [3, 32, 77, 191] {
         let [first, second] = [(); 2].map(|()| run(seed, options(seed)));
         assert_eq!((first.hash, first.at), (second.hash, second.at), "seed {seed}");
-        assert_eq!(first.reached, second.reached, "seed {seed}");
+        assert_eq!(first.counts, second.counts, "seed {seed}");
     }
 }
 
@@ -65,8 +66,8 @@ fn a_world_without_faults_converges_and_loses_no_connection() {
         let tick = std::time::Duration::from_secs(1);
         let options = Options { faults: Vec::new(), tick, ..options(seed) };
         let report = run(seed, options);
-        assert_eq!(report.ending, Ending::Converged, "{report}");
-        assert_eq!((report.reached.starts, report.reached.renewals), (1, 0), "{report}");
-        assert_eq!(report.reached.judged.unknown_done, 0);
+        assert_eq!((&report.violation, &report.counts.refusal), (&None, &None), "{report}");
+        assert_eq!((report.counts.starts, report.counts.renewals), (1, 0), "{report}");
+        assert_eq!(report.counts.judged.unknown_done, 0);
     }
 }

@@ -4,8 +4,8 @@ mod ring;
 mod sequencer;
 
 use broadcast::EngineKind;
-use sim::{Ending, Fault, Options, Reached, Report, members, members_over, run};
-use sim_kit::Campaign;
+use sim::{Fault, Options, Reached, Report, members, members_over, run};
+use sim_kit::{Campaign, Command, Process, Run, Simulation, Trace, Violation};
 use std::time::Duration;
 
 fn seeds(from: u64, seeds: u64) -> Reached {
@@ -100,7 +100,7 @@ fn some_ensembles_converge() {
 #[test]
 fn more_ensembles_converge_and_reach_what_matters() {
     let reached = seeds(0, 130);
-    for fault in Fault::AMONG_OTHERS {
+    for fault in sim::faults::ENSEMBLE {
         let is_met = reached.faults.get(&fault).is_some_and(|times| *times >= 5);
         assert!(is_met, "{fault:?} hardly happened: {reached}");
     }
@@ -148,9 +148,9 @@ fn calm(seed: u64) -> Report {
 fn an_ensemble_without_faults_elects_once_and_loses_nobody() {
     for seed in 0..10 {
         let report = calm(seed);
-        assert_eq!(report.ending, Ending::Converged, "{report}");
-        assert_eq!(report.reached.epochs, 1, "{report}");
-        let Reached { abandoned, judged, .. } = &report.reached;
+        assert_eq!(report.violation, None, "{report}");
+        assert_eq!(report.counts.epochs, 1, "{report}");
+        let Reached { abandoned, judged, .. } = &report.counts;
         assert!(judged.expired <= *abandoned, "{report}");
         assert!(judged.unknown_done == 0 || *abandoned > 0, "{report}");
     }
@@ -159,7 +159,8 @@ fn an_ensemble_without_faults_elects_once_and_loses_nobody() {
 #[test]
 fn a_run_does_not_depend_on_whether_it_is_shown() {
     for seed in [1, 8] {
-        let [first, second] = [0, 100].map(|lines| sim::run_keeping(seed, members(seed), lines));
+        let [first, second] = [0, 100]
+            .map(|lines| sim::simulate(Run::with(seed, None, Trace::last(lines)), members(seed)));
         assert_eq!((first.hash, first.at), (second.hash, second.at), "seed {seed}");
         assert_eq!((first.lines.len(), second.lines.len()), (0, 100));
     }
@@ -171,9 +172,28 @@ fn planned_faults_can_be_taken_away_one_by_one() {
     let options: Options = members(5);
     let all = options.strikes().len();
     assert!(all > 3, "{options}");
-    let one = options.with_strikes(&[all - 1]);
-    assert_eq!(one.strikes(), &options.strikes()[all - 1..]);
-    assert_eq!(run(5, one).ending, Ending::Converged);
+    let last = options.strikes()[all - 1];
+    let report = sim::simulate(Run::with(5, Some(vec![all - 1]), Trace::default()), options);
+    assert_eq!(report.faults, [(all - 1, last.at, last.fault)]);
+    assert_eq!(report.violation, None);
+}
+
+#[test]
+fn a_caller_can_kill_the_leader_and_start_it_again() -> Result<(), Violation> {
+    let has_three =
+        |seed: &u64| members(*seed).ensemble.is_some_and(|it| it.setup.voters.len() == 3);
+    let seed = (0..20).find(has_three).unwrap();
+    let (mut world, lasts) = (sim::manual(seed, members(seed)), std::time::Duration::from_secs(15));
+    world.run_for(lasts)?;
+    let member = world.leader().unwrap();
+    assert!(world.apply(Command::Inject { fault: Fault::Kill, member, lasts, seed })?);
+    world.run_for(lasts)?;
+    assert_eq!(world.member_state(member).process, Process::Down);
+    assert!(world.leader().is_some_and(|leader| leader != member));
+    world.apply(Command::Start { member })?;
+    world.run_for(lasts)?;
+    assert!(world.member_state(member).state.serves);
+    Ok(())
 }
 
 #[test]

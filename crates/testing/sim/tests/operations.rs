@@ -3,7 +3,7 @@
 
 use base::{NodeId, Rng, Time};
 use broadcast::EngineKind;
-use sim::{Ending, Engine, Fault, Options, Reached, members_over, run};
+use sim::{Engine, Fault, Options, Reached, members_over, run};
 use sim_kit::Campaign;
 use sim_kit::strikes::Strike;
 use std::time::Duration;
@@ -81,11 +81,11 @@ fn a_preferred_voter_that_cannot_dial_causes_no_elections() {
         let victim = Rng::new(ensemble.strikes[0].seed).below(ensemble.everyone().len() as u64);
         ensemble.preferred = Some(NodeId(victim + 1));
         let report = run(seed, options);
-        assert_eq!(report.ending, Ending::Converged, "{report}");
+        assert_eq!(report.violation, None, "{report}");
         // The first leader, the preferred voter, another one meanwhile, and the preferred one again.
         // A hand-over may also fail once at each end of the fault, while reports of who reaches whom
         // are out of date.
-        assert!(report.reached.leaders <= 6, "{report}");
+        assert!(report.counts.leaders <= 6, "{report}");
     }
 }
 
@@ -98,7 +98,7 @@ fn a_member_that_is_cut_off_is_not_synced() {
             (options.duration, options.think) = (options.duration * 6, options.think * 6);
             options.ensemble.iter_mut().for_each(|ensemble| ensemble.core_only = true);
             let report = run(seed, options);
-            assert_eq!(report.ending, Ending::Converged, "{report}");
+            assert_eq!(report.violation, None, "{report}");
         }
     }
 }

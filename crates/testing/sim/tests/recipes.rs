@@ -1,7 +1,7 @@
 //! Tests of clients that run recipes.
 
 use broadcast::EngineKind;
-use sim::{Fault, Reached, recipes, run};
+use sim::{Reached, recipes, run};
 use sim_kit::Campaign;
 
 fn seeds(from: u64, seeds: u64, engine: EngineKind, recipe: &str) -> Reached {
@@ -23,7 +23,7 @@ fn assert_marks(reached: &Reached, marks: &[(&str, u64)]) {
 #[test]
 fn locks_are_held_by_one_and_nobody_waits_for_ever() {
     let reached = seeds(0, 80, EngineKind::Zab, "locks");
-    for fault in Fault::OF_APPS {
+    for fault in sim::faults::RECIPES {
         let is_met = reached.faults.get(&fault).is_some_and(|times| *times >= 20);
         assert!(is_met, "{fault:?} hardly happened: {reached}");
     }

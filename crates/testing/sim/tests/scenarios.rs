@@ -2,7 +2,7 @@
 
 use checker::{Acl, Mode, Op};
 use sim::scenario::Blow;
-use sim::{Ending, Fault, Options, Report, options, run, scenario};
+use sim::{Fault, Options, Report, options, run, scenario};
 use std::time::Duration;
 use storage::simulated::Operation;
 
@@ -69,7 +69,7 @@ fn play(options: Options, blow: Blow) -> Report {
 }
 
 fn assert_converged(report: &Report, what: &str) {
-    assert_eq!(report.ending, Ending::Converged, "{what}: {report}");
+    assert_eq!((&report.violation, &report.counts.refusal), (&None, &None), "{what}: {report}");
 }
 
 /// Tries positions from 0 on, until the run ends before the fault. Returns how many there are.
@@ -88,7 +88,7 @@ fn every_position(most: u64, mut at: impl FnMut(u64) -> (Report, bool)) -> u64 {
 fn a_crash_at_every_boundary_of_a_scripted_run_loses_nothing() {
     let positions = every_position(400, |position| {
         let report = play(calm(), Blow::Crash(position));
-        let hit = report.reached.crashes_at_boundaries > 0;
+        let hit = report.counts.crashes_at_boundaries > 0;
         (report, hit)
     });
     assert!(positions > 100, "only {positions} boundaries");
@@ -98,7 +98,7 @@ fn a_crash_at_every_boundary_of_a_scripted_run_loses_nothing() {
 fn the_power_goes_off_in_every_operation_of_the_disk() {
     let positions = every_position(400, |position| {
         let report = play(calm(), Blow::PowerLoss(position));
-        let hit = report.reached.starts > 1;
+        let hit = report.counts.starts > 1;
         (report, hit)
     });
     assert!(positions > 100, "only {positions} operations");
@@ -110,7 +110,7 @@ fn every_sync_can_fail_and_no_acknowledged_write_is_lost() {
     for position in 0..40 {
         let report = play(calm(), Blow::Error(Operation::Sync, position));
         assert_converged(&report, &format!("sync {position}"));
-        failures += report.reached.disk_failures + report.reached.snapshots_failed;
+        failures += report.counts.disk_failures + report.counts.snapshots_failed;
     }
     assert!(failures > 20, "only {failures}");
 }
@@ -131,7 +131,7 @@ fn the_disk_can_be_full_at_every_size() {
     for size in (0..60).map(|step| step * 1000) {
         let report = play(calm(), Blow::Full(size));
         assert_converged(&report, &format!("{size} bytes"));
-        failures += report.reached.disk_failures + report.reached.snapshots_failed;
+        failures += report.counts.disk_failures + report.counts.snapshots_failed;
     }
     assert!(failures > 20, "only {failures}");
 }
@@ -150,8 +150,8 @@ fn a_flipped_bit_is_refused_or_does_no_harm_but_never_loses_a_write() {
             ..options(seed)
         };
         let report = run(seed, options);
-        assert!(report.violation().is_none(), "{report}");
-        refused += u64::from(matches!(report.ending, Ending::Refused(_)));
+        assert!(report.violation.is_none(), "{report}");
+        refused += u64::from(report.counts.refusal.is_some());
     }
     assert!(refused > 10, "only {refused}");
 }
@@ -170,8 +170,8 @@ fn a_snapshot_of_many_batches_goes_on_beside_writes() {
             ..options(seed)
         };
         let report = run(seed, options);
-        assert!(report.violation().is_none(), "{report}");
-        steps += report.reached.snapshot_steps_with_writes;
+        assert!(report.violation.is_none(), "{report}");
+        steps += report.counts.snapshot_steps_with_writes;
     }
     assert!(steps > 50, "only {steps}");
 }
@@ -181,15 +181,15 @@ fn silent_sessions_expire_and_others_are_renewed() {
     let (mut expired, mut renewed) = (0, 0);
     for seed in 0..20 {
         let options = Options {
-            faults: vec![Fault::SilentClient, Fault::LinkLoss],
+            faults: vec![Fault::SilentClient, Fault::ClientDisconnect],
             tick: Duration::from_millis(100),
             fault_every: Duration::from_millis(200),
             ..options(seed)
         };
         let report = run(seed, options);
         assert_converged(&report, "sessions");
-        expired += report.reached.judged.expired;
-        renewed += report.reached.renewals;
+        expired += report.counts.judged.expired;
+        renewed += report.counts.renewals;
     }
     assert!(expired > 30 && renewed > 100, "{expired} expired, {renewed} renewed");
 }
@@ -202,8 +202,8 @@ fn a_tail_that_the_power_loss_tears_is_cut() {
         let options = Options { preallocation, window: 16, ..calm() };
         let report = play(options, Blow::PowerLossIn(Operation::Sync, position));
         assert_converged(&report, &format!("sync {position}"));
-        torn += report.reached.torn_tails;
-        losses += report.reached.power_losses;
+        torn += report.counts.torn_tails;
+        losses += report.counts.power_losses;
     }
     assert!(torn > 3 && losses > 30, "{torn} torn tails of {losses}");
 }

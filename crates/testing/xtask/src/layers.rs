@@ -51,7 +51,7 @@ pub(crate) const LAYERS: &[(&str, &str)] = &[
     ("tx-service", "web quorate-client probes quorate-tx"),
     ("checker", "base trace"),
     ("counts", "base jute wire broadcast raft totem zab tree keeper storage node"),
-    ("sim-kit", "base broadcast"),
+    ("sim-kit", "base trace broadcast checker"),
     ("test-env", ""),
     ("e2e", "base jute wire broadcast storage quorate-client quorate-tx checker sim-kit test-env"),
     ("protocol-sim", "base jute wire broadcast replication paxos raft totem zab swim \

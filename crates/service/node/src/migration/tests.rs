@@ -3,9 +3,7 @@
 mod rescue;
 
 use super::{End, EngineDirs, EngineKind, MigrateError, Migration, Moved};
-use crate::migration::testing::{
-    CONFIG, SNAPSHOT, append, apply, create, dirs, entry, journal, record,
-};
+use crate::testing::{CONFIG, SNAPSHOT, append, apply, create, dirs, entry, journal, record};
 use crate::{
     JournalFiles, Output, RecentLimits, Recorder, RecoveredSlots, SnapshotTask, recover_member,
     recover_slots,

@@ -1,10 +1,10 @@
 //! The ensemble that keeps the outcome: three members that decide one value.
 
-use crate::commit::disk::Disk;
 use atomic_commit::Outcome;
 use base::{Lsn, Machine, NodeId, Rng, Time};
 use bytes::Bytes;
 use paxos::synod::{Config, Input, Message, Output, Record, Synod};
+use sim_kit::disk::RecordDisk;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use std::time::Duration;
 pub(crate) struct Keeper {
     id: NodeId,
     synod: Synod,
-    disk: Disk<Record, (NodeId, Message)>,
+    disk: RecordDisk<Record, (NodeId, Message)>,
     /// Who waits for the outcome.
     askers: BTreeSet<NodeId>,
     /// Counts the starts.
@@ -33,15 +33,15 @@ pub(crate) const KEEPERS: [NodeId; 3] = [NodeId(101), NodeId(102), NodeId(103)];
 
 impl Keeper {
     pub(crate) fn new(id: NodeId, rng: Rng) -> Keeper {
-        let disk = Disk::new(Some(Record::FIRST));
+        let disk = RecordDisk::new(Record::FIRST);
         Keeper { id, synod: synod(id, Record::FIRST, rng), disk, askers: BTreeSet::new(), life: 0 }
     }
 
     /// The process dies, and starts again at some time.
-    pub(crate) fn restart(&mut self, rng: Rng, keeps: impl FnOnce(usize) -> usize) {
-        self.disk.crash(keeps);
-        let record = self.disk.durable.clone().unwrap_or(Record::FIRST);
-        self.synod = synod(self.id, record, rng);
+    pub(crate) fn restart(&mut self, rng: &mut Rng) {
+        let own = rng.fork();
+        self.disk.crash_randomly(rng);
+        self.synod = synod(self.id, self.disk.record.clone(), own);
         self.askers.clear();
         self.life += 1;
     }
@@ -74,7 +74,7 @@ impl Keeper {
         for output in out {
             match output {
                 Output::Persist { lsn, record } => {
-                    self.disk.write(lsn, record);
+                    self.disk.writes.append(lsn, record);
                     wants.push(Wants::Sync(lsn));
                 }
                 Output::Send { to, message, after } => {

@@ -4,16 +4,17 @@ use crate::commit::fleet::Fleet;
 use crate::commit::seeds::{Reached, Report};
 use atomic_commit::manager::Answer;
 use base::Rng;
-use sim_kit::Lines;
+use sim_kit::{Fault, Run};
 use std::time::Duration;
 
 /// Runs processes that move money between databases, with random faults.
 #[must_use]
-pub fn run_fleet(seed: u64, lines: Lines) -> Report {
-    let mut rng = Rng::new(seed);
+pub fn run_fleet(mut run: Run) -> Report {
+    let mut rng = Rng::new(run.seed);
     let (processes, databases) = (rng.between(1, 3) as usize, rng.between(2, 3) as usize);
     let mut fleet = Fleet::new(processes, databases, rng.next_u64());
-    fleet.lines = lines;
+    fleet.trace = std::mem::take(&mut run.trace);
+    run.parameters = format!("{processes} processes, {databases} databases");
     fleet.slowest = rng.between(200, 20_000);
     fleet.loss = rng.below(4) * 30;
     let mut reached = Reached::default();
@@ -21,7 +22,7 @@ pub fn run_fleet(seed: u64, lines: Lines) -> Report {
         // Most of what matters happens within some milliseconds.
         let pause = if rng.one_in(4) { 300_000 } else { 10_000 };
         fleet.run(Duration::from_micros(rng.below(pause)));
-        act(&mut fleet, &mut rng, &mut reached);
+        act(&mut fleet, &mut rng, &mut reached, &mut run);
     }
     fleet.loss = 0;
     // Enough for all pauses, sessions and late requests to end.
@@ -38,25 +39,34 @@ pub fn run_fleet(seed: u64, lines: Lines) -> Report {
         }
     }
     let breach = fleet.breach.take().or_else(|| fleet.leftovers());
-    Report { seed, hash: fleet.hash, breach, reached }
+    run.trace = fleet.trace;
+    run.report(fleet.now, fleet.hash, breach, reached)
 }
 
-fn act(fleet: &mut Fleet, rng: &mut Rng, reached: &mut Reached) {
+fn act(fleet: &mut Fleet, rng: &mut Rng, reached: &mut Reached, run: &mut Run) {
     let (processes, databases) = fleet.size();
     let at = rng.below(processes as u64) as usize;
     match rng.below(20) {
         0 => {
-            fleet.kill(at);
-            reached.coordinators_lost += 1;
+            if run.admits(fleet.now, Fault::Kill) {
+                fleet.kill(at);
+                reached.coordinators_lost += 1;
+            }
         }
         1 => {
-            // Others may have time to finish everything meanwhile.
-            fleet.pause(at, Duration::from_millis(rng.below(6_000)));
-            reached.pauses += 1;
+            // Long enough for the other processes to finish its transactions.
+            let lasts = Duration::from_millis(rng.below(6_000));
+            if run.admits(fleet.now, Fault::Pause) {
+                fleet.pause(at, lasts);
+                reached.pauses += 1;
+            }
         }
         2 => {
-            fleet.crash_database(rng.below(databases as u64) as usize);
-            reached.crashes += 1;
+            let database = rng.below(databases as u64) as usize;
+            if run.admits(fleet.now, Fault::PowerLoss) {
+                fleet.crash_database(database);
+                reached.crashes += 1;
+            }
         }
         3 => fleet.resolve(),
         4..8 => fleet.sweep(at),

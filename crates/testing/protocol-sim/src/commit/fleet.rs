@@ -2,14 +2,14 @@
 //! its sweeps. They crash, are paused and lose their sessions; databases crash; answers are lost, and
 //! requests arrive late.
 
-use crate::commit::judge::Breach;
 use crate::commit::shop::{Command, Database, Ledger, Place, Work};
 use atomic_commit::Outcome;
 use atomic_commit::manager::{Answer, Branch, Fact, Manager, Order};
 use atomic_commit::sweep::{Id, Listed, Step, View, plan};
 use base::{Machine, Rng, Time};
-use sim_kit::Lines;
+use sim_kit::Violation;
 use sim_kit::hash::{hash_bytes, mix};
+use sim_kit::{Queue, Trace};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -17,9 +17,9 @@ use std::time::Duration;
 pub(crate) struct Fleet {
     pub(crate) now: Time,
     pub(crate) rng: Rng,
-    pub(crate) lines: Lines,
+    pub(crate) trace: Trace,
     pub(crate) hash: u64,
-    pub(crate) breach: Option<Breach>,
+    pub(crate) breach: Option<Violation>,
     /// So many requests of 1,000 are lost, or their answers.
     pub(crate) loss: u64,
     /// The longest way of a message, in microseconds.
@@ -28,8 +28,7 @@ pub(crate) struct Fleet {
     databases: Vec<Database>,
     ledger: Ledger,
     processes: Vec<Process>,
-    events: BTreeMap<(Time, u64), Event>,
-    count: u64,
+    events: Queue<Event>,
 }
 
 #[derive(Debug, Default)]
@@ -76,7 +75,7 @@ impl Fleet {
         let mut fleet = Fleet {
             now: Time::from_millis(0),
             rng: Rng::new(seed),
-            lines: Lines::Nowhere,
+            trace: Trace::default(),
             hash: seed,
             breach: None,
             loss: 0,
@@ -85,8 +84,7 @@ impl Fleet {
             databases: (0..databases).map(|_| Database::default()).collect(),
             ledger: Ledger::new(),
             processes: (0..processes).map(|_| Process::default()).collect(),
-            events: BTreeMap::new(),
-            count: 0,
+            events: Queue::default(),
         };
         (0..processes).for_each(|at| fleet.open_session(at));
         fleet
@@ -195,8 +193,7 @@ impl Fleet {
     }
 
     fn plan(&mut self, after: Duration, event: Event) {
-        self.count += 1;
-        self.events.insert((self.now + after, self.count), event);
+        self.events.push(self.now + after, event);
     }
 
     /// The process looks for what others have left behind.
@@ -256,18 +253,13 @@ impl Fleet {
     }
 
     fn step(&mut self, end: Time) -> bool {
-        let event = self.events.first_key_value().map(|((time, _), _)| *time);
-        let timer = self.next_timer();
-        match (event, timer) {
-            (Some(event), timer)
-                if event <= end && timer.is_none_or(|(time, ..)| event <= time) =>
-            {
-                self.now = self.now.max(event);
-                if let Some((_, event)) = self.events.pop_first() {
-                    self.happens(event);
-                }
+        let timer = self.next_timer().filter(|(time, ..)| *time <= end);
+        match (self.events.pop(timer.map_or(end, |(time, ..)| time)), timer) {
+            (Some((time, event)), _) => {
+                self.now = self.now.max(time);
+                self.happens(event);
             }
-            (_, Some((time, at, id))) if time <= end => {
+            (None, Some((time, at, id))) => {
                 self.now = self.now.max(time);
                 self.give(at, id, Fact::TimerExpired);
             }
@@ -372,7 +364,8 @@ impl Fleet {
                 }
                 Step::Ask(_, id, _) => {
                     if known.contains(&id) {
-                        let breach = format!("T11: {id:?} is taken for a stranger's");
+                        let breach =
+                            Violation::new("T11", format!("{id:?} is taken for a stranger's"));
                         self.breach.get_or_insert(breach);
                     }
                     self.processes[by].strangers.insert(id);
@@ -389,7 +382,10 @@ impl Fleet {
         for database in &self.databases {
             for ((id, _), outcome) in &database.ended {
                 if *outcomes.entry(*id).or_insert(*outcome) != *outcome {
-                    self.breach = Some(format!("AC1: one part of {id:?} is committed, one is not"));
+                    self.breach = Some(Violation::new(
+                        "AC1",
+                        format!("one part of {id:?} is committed, one is not"),
+                    ));
                 }
             }
         }
@@ -400,28 +396,32 @@ impl Fleet {
                 Answer::Unknown => false,
             };
             if is_wrong {
-                self.breach = Some(format!("T7: the client of {id:?} was told {answer:?}"));
+                self.breach =
+                    Some(Violation::new("T7", format!("the client of {id:?} was told {answer:?}")));
             }
         }
     }
 
     /// What is left when everything has worked for long enough.
-    pub(crate) fn leftovers(&self) -> Option<Breach> {
+    pub(crate) fn leftovers(&self) -> Option<Violation> {
         let prepared: usize = self.databases.iter().map(|database| database.branches.len()).sum();
         let records = self.ledger.view.records.len();
         let running: usize = self.processes.iter().map(|process| process.running.len()).sum();
         if prepared + records + running > 0 {
-            return Some(format!(
-                "AC5: {prepared} branches, {records} records and {running} transactions are left"
+            return Some(Violation::new(
+                "AC5",
+                format!(
+                    "{prepared} branches, {records} records and {running} transactions are left"
+                ),
             ));
         }
         let total: i64 = self.databases.iter().map(|database| database.balance).sum();
-        (total != 0).then(|| format!("T14: the sum has changed by {total}"))
+        (total != 0).then(|| Violation::new("T14", format!("the sum has changed by {total}")))
     }
 
     fn say(&mut self, line: impl Fn() -> String) {
         self.hash = mix(self.hash, hash_bytes(line().as_bytes()) ^ self.now.0);
-        self.lines.keep(self.now, line);
+        self.trace.detail(self.now, line);
     }
 }
 

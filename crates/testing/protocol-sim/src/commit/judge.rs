@@ -2,6 +2,7 @@
 //! atomic commitment.
 
 use atomic_commit::{Outcome, Record, Stage};
+use sim_kit::Violation;
 use std::collections::BTreeSet;
 
 /// What the disks and the client know.
@@ -15,14 +16,11 @@ pub struct Facts {
     pub answer: Option<Outcome>,
 }
 
-/// How a rule was broken.
-pub type Breach = String;
-
 /// Looks at the disks. An outcome that only memory knows has no effect yet.
 ///
 /// # Errors
 /// The rule that they break.
-pub fn check(facts: &Facts) -> Result<(), Breach> {
+pub fn check(facts: &Facts) -> Result<(), Violation> {
     let finished = facts.participants.iter().filter_map(|record| match record {
         Some(Record::Participant(Stage::Finished(outcome))) => Some(*outcome),
         Some(Record::Participant(_) | Record::Committed | Record::Ended) | None => None,
@@ -31,7 +29,7 @@ pub fn check(facts: &Facts) -> Result<(), Breach> {
     let outcomes: BTreeSet<Outcome> =
         finished.chain(facts.answer).chain(recorded.then_some(Outcome::Commit)).collect();
     if outcomes.len() > 1 {
-        return Err("AC1: some have committed, and others have aborted".to_owned());
+        return Err(Violation::new("AC1", "some have committed, and others have aborted"));
     }
     let has_voted = |record: &Option<Record>| {
         matches!(
@@ -42,7 +40,7 @@ pub fn check(facts: &Facts) -> Result<(), Breach> {
         )
     };
     if outcomes.contains(&Outcome::Commit) && !facts.participants.iter().all(has_voted) {
-        return Err("AC3: there is a commit, and not all parts are durable".to_owned());
+        return Err(Violation::new("AC3", "there is a commit, and not all parts are durable"));
     }
     Ok(())
 }

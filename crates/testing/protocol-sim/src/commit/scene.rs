@@ -1,15 +1,16 @@
 //! The world: processes, their disks, the network between them, and the time.
 
-use crate::commit::disk::Disk;
 use crate::commit::ensemble::{KEEPERS, Keeper, Wants};
-use crate::commit::judge::{Breach, Facts, check};
+use crate::commit::judge::{Facts, check};
 use atomic_commit::{
     Config, Coordinator, Input, Message, Outcome, Output, Participant, Protocol, Record, Stage,
 };
 use base::{Lsn, Machine, NodeId, Rng, Time};
 use paxos::synod;
-use sim_kit::Lines;
+use sim_kit::disk::RecordDisk;
 use sim_kit::hash::mix;
+use sim_kit::packets::PacketNet;
+use sim_kit::{Command, Queue, Simulation, Trace, Violation};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -23,29 +24,26 @@ pub struct World {
     /// The only source of randomness.
     pub rng: Rng,
     /// Where the trace goes.
-    pub lines: Lines,
-    /// So many messages of 1,000 are lost.
-    pub loss: u64,
+    pub trace: Trace,
+    /// Decides which messages are lost or blocked. It knows processes by [`World::index`].
+    pub net: PacketNet,
     /// The longest way of a message, and the longest sync of a disk, in microseconds.
     pub slowest: (u64, u64),
     /// A hash of all that has happened.
     pub hash: u64,
     /// The rule that was broken first.
-    pub breach: Option<Breach>,
+    pub breach: Option<Violation>,
     config: Config,
     processes: BTreeMap<NodeId, Process>,
     keepers: BTreeMap<NodeId, Keeper>,
-    down: BTreeSet<NodeId>,
-    /// The part of the network that each is in; 0 if it is not named.
-    parts: BTreeMap<NodeId, u8>,
-    events: BTreeMap<(Time, u64), Event>,
-    count: u64,
+    pub(super) down: BTreeSet<NodeId>,
+    pub(super) events: Queue<Event>,
     answer: Option<Outcome>,
 }
 
 struct Process {
     role: Option<Role>,
-    disk: Disk<Record, Held>,
+    disk: RecordDisk<Option<Record>, Held>,
     life: u32,
 }
 
@@ -62,7 +60,8 @@ enum Held {
 }
 
 #[derive(Debug)]
-enum Event {
+pub(super) enum Event {
+    Command(Command),
     Arrives { from: NodeId, to: NodeId, message: Message },
     Synced { by: NodeId, life: u32, lsn: Lsn },
     Proposed { from: NodeId, to: NodeId, outcome: Outcome },
@@ -88,8 +87,8 @@ impl World {
         let mut world = World {
             now,
             rng,
-            lines: Lines::Nowhere,
-            loss: 0,
+            trace: Trace::default(),
+            net: PacketNet::default(),
             slowest: (1_000, 1_000),
             hash: seed,
             breach: None,
@@ -100,9 +99,7 @@ impl World {
                 BTreeMap::new()
             },
             down: BTreeSet::new(),
-            parts: BTreeMap::new(),
-            events: BTreeMap::new(),
-            count: 0,
+            events: Queue::default(),
             answer: None,
             config,
         };
@@ -115,7 +112,7 @@ impl World {
             };
             world
                 .processes
-                .insert(id, Process { role: Some(role), disk: Disk::new(None), life: 0 });
+                .insert(id, Process { role: Some(role), disk: RecordDisk::new(None), life: 0 });
         }
         world
     }
@@ -124,6 +121,20 @@ impl World {
     #[must_use]
     pub fn participants(&self) -> &[NodeId] {
         &self.config.participants
+    }
+
+    /// All processes in the order of their indexes: the coordinator, the participants, and the
+    /// members of the ensemble.
+    #[must_use]
+    pub fn ids(&self) -> Vec<NodeId> {
+        self.processes.keys().chain(self.keepers.keys()).copied().collect()
+    }
+
+    /// The index by which commands name a process.
+    #[must_use]
+    pub fn index(&self, id: NodeId) -> usize {
+        let keeper = KEEPERS.iter().position(|keeper| *keeper == id);
+        keeper.map_or(id.0 as usize, |nth| self.processes.len() + nth)
     }
 
     /// The members of the ensemble, if the protocol has one.
@@ -169,8 +180,7 @@ impl World {
         }
         self.say(|| format!("{} dies", name(id)));
         if let Some(process) = self.processes.get_mut(&id) {
-            let rng = &mut self.rng;
-            process.disk.crash(|count| rng.below(count as u64 + 1) as usize);
+            process.disk.crash_randomly(&mut self.rng);
             (process.role, process.life) = (None, process.life + 1);
         }
     }
@@ -181,14 +191,12 @@ impl World {
             return;
         }
         self.say(|| format!("{} is back", name(id)));
-        let rng = &mut self.rng;
         if let Some(keeper) = self.keepers.get_mut(&id) {
-            let fork = rng.fork();
-            return keeper.restart(fork, |count| rng.below(count as u64 + 1) as usize);
+            return keeper.restart(&mut self.rng);
         }
         let config = Config { me: id, ..self.config.clone() };
         if let Some(process) = self.processes.get_mut(&id) {
-            let record = process.disk.durable;
+            let record = process.disk.record;
             process.role = Some(if id == COORDINATOR {
                 Role::Coordinator(Coordinator::recover(config, record))
             } else {
@@ -201,20 +209,19 @@ impl World {
     pub fn cut(&mut self, side: &[NodeId]) {
         let names: Vec<String> = side.iter().map(|id| name(*id)).collect();
         self.say(|| format!("the network is cut: {} on one side", names.join(", ")));
-        self.parts = side.iter().map(|id| (*id, 1)).collect();
+        self.net.parts = self.ids().iter().map(|id| u8::from(side.contains(id))).collect();
     }
 
     /// The network is whole again.
     pub fn heal(&mut self) {
-        if !self.parts.is_empty() {
+        if self.net.parts.contains(&1) {
             self.say(|| "the network is whole again".to_owned());
-            self.parts.clear();
+            self.net.parts.clear();
         }
     }
 
     fn reaches(&self, from: NodeId, to: NodeId) -> bool {
-        let part = |id: NodeId| self.parts.get(&id).copied().unwrap_or(0);
-        part(from) == part(to) && !self.down.contains(&to)
+        self.net.is_open(self.index(from), self.index(to)) && !self.down.contains(&to)
     }
 
     /// Gives a process a fact, and performs its commands.
@@ -232,7 +239,7 @@ impl World {
         let held = match output {
             Output::Persist { lsn, record } => {
                 let process = self.processes.get_mut(&by).expect("it runs");
-                process.disk.write(lsn, record);
+                process.disk.writes.append(lsn, Some(record));
                 let life = process.life;
                 let takes = self.takes(self.slowest.1);
                 return self.plan(takes, Event::Synced { by, life, lsn });
@@ -268,7 +275,7 @@ impl World {
 
     /// Sends something over the network. Those on one machine reach each other at once.
     fn carry(&mut self, from: NodeId, to: NodeId, event: Event) {
-        if self.rng.below(1_000) >= self.loss && self.reaches(from, to) {
+        if !self.net.loses(&mut self.rng) && self.reaches(from, to) {
             let takes = self.takes(self.slowest.0);
             self.plan(takes, event);
         }
@@ -279,8 +286,7 @@ impl World {
     }
 
     fn plan(&mut self, after: Duration, event: Event) {
-        self.count += 1;
-        self.events.insert((self.now + after, self.count), event);
+        self.events.push(self.now + after, event);
     }
 
     /// Lets the next thing happen that is due until then. Returns whether there was one.
@@ -296,11 +302,10 @@ impl World {
         let keepers = self.keepers.iter().filter(|(id, _)| lives(id));
         let keepers = keepers.filter_map(|(id, keeper)| Some((keeper.deadline()?, *id)));
         let due = due.chain(keepers).min().filter(|(at, _)| *at <= until);
-        let next = self.events.first_key_value().map(|(at, _)| *at).filter(|(at, _)| *at <= until);
+        let next = self.events.pop(due.map_or(until, |(at, _)| at));
         match (next, due) {
-            (Some(key), due) if due.is_none_or(|(at, _)| key.0 <= at) => {
-                self.now = self.now.max(key.0);
-                let event = self.events.remove(&key).expect("it is the first one");
+            (Some((at, event)), _) => {
+                self.now = self.now.max(at);
                 self.happens(event);
             }
             (_, Some((at, id))) => {
@@ -330,6 +335,7 @@ impl World {
 
     fn happens(&mut self, event: Event) {
         match event {
+            Event::Command(command) => drop(self.apply(command)),
             Event::Arrives { from, to, message } if self.reaches(from, to) => {
                 self.say(|| format!("{} -> {}: {}", name(from), name(to), spoken(message)));
                 self.give(to, Input::Received { from, message });
@@ -390,7 +396,7 @@ impl World {
     }
 
     fn judge(&mut self) {
-        let record = |id: &NodeId| self.processes[id].disk.durable;
+        let record = |id: &NodeId| self.processes[id].disk.record;
         let facts = Facts {
             participants: self.config.participants.iter().map(record).collect(),
             coordinator: record(&COORDINATOR),
@@ -406,7 +412,7 @@ impl World {
 
     fn say(&mut self, line: impl Fn() -> String) {
         self.hash = mix(self.hash, sim_kit::hash::hash_bytes(line().as_bytes()) ^ self.now.0);
-        self.lines.keep(self.now, line);
+        self.trace.detail(self.now, line);
     }
 }
 
@@ -427,7 +433,7 @@ const fn shown(outcome: Outcome) -> &'static str {
     }
 }
 
-fn spoken(message: Message) -> String {
+pub(super) fn spoken(message: Message) -> String {
     match message {
         Message::Prepare => "prepare".to_owned(),
         Message::Vote(true) => "yes".to_owned(),

@@ -1,26 +1,16 @@
 //! Random faults: a phase in which anything may fail, and one in which everything works again.
 
 use crate::commit::ensemble::KEEPERS;
-use crate::commit::judge::Breach;
 use crate::commit::scene::{COORDINATOR, World};
 use atomic_commit::{Input, Outcome, Protocol};
 use base::{NodeId, Rng};
-use sim_kit::{Lines, Ran};
+use sim_kit::Violation;
+use sim_kit::{Fault, Run};
 use std::fmt;
 use std::time::Duration;
 
-/// What became of a seed.
-#[derive(Debug)]
-pub struct Report {
-    /// The seed.
-    pub seed: u64,
-    /// Two runs of one seed have the same.
-    pub hash: u64,
-    /// The rule that it has broken.
-    pub breach: Option<Breach>,
-    /// What it has reached.
-    pub reached: Reached,
-}
+/// The result of one seed.
+pub type Report = sim_kit::Report<Reached>;
 
 /// How often something has happened.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -44,13 +34,14 @@ pub struct Reached {
 /// Runs a transaction with faults. Three-phase commit is right only as long as nobody takes a slow
 /// or unreachable process for a dead one: so it has no partitions and no loss, unless `is_unfair`.
 #[must_use]
-pub fn run_seed(protocol: Protocol, is_unfair: bool, seed: u64, lines: Lines) -> Report {
-    let mut rng = Rng::new(seed);
+pub fn run_seed(protocol: Protocol, is_unfair: bool, mut run: Run) -> Report {
+    let mut rng = Rng::new(run.seed);
     let mut world = World::new(protocol, rng.between(2, 4), rng.next_u64());
-    world.lines = lines;
+    world.trace = std::mem::take(&mut run.trace);
+    run.parameters = format!("{protocol:?}, {} databases", world.participants().len());
     let is_fair = protocol == Protocol::ThreePhase && !is_unfair;
     world.slowest = (rng.between(200, 6_000), rng.between(200, 6_000));
-    world.loss = if is_fair { 0 } else { rng.below(3) * 50 };
+    world.net.loss = if is_fair { 0 } else { rng.below(3) * 50 };
     let mut reached = Reached::default();
     if rng.one_in(5) {
         let unable = *rng.pick(world.participants());
@@ -61,50 +52,58 @@ pub fn run_seed(protocol: Protocol, is_unfair: bool, seed: u64, lines: Lines) ->
         // Most of what matters happens within some milliseconds.
         let pause = if rng.one_in(3) { 200_000 } else { 10_000 };
         world.run(Duration::from_micros(rng.below(pause)));
-        strike(&mut world, &mut rng, is_fair, &mut reached);
+        strike(&mut world, &mut rng, is_fair, &mut reached, &mut run);
     }
     world.heal();
-    world.loss = 0;
+    world.net.loss = 0;
     let all: Vec<NodeId> =
         [COORDINATOR].into_iter().chain(world.participants().to_vec()).chain(KEEPERS).collect();
     all.into_iter().for_each(|id| world.restart(id));
     world.run(RECOVERY);
     let mut breach = world.breach.take();
     if breach.is_none() && !world.is_over() {
-        breach = Some("AC5: somebody is in doubt though everything works again".to_owned());
+        breach = Some(Violation::new("AC5", "somebody is in doubt though everything works again"));
     }
     match world.outcome() {
         Some(Outcome::Commit) => reached.commits += 1,
         Some(Outcome::Abort) => reached.aborts += 1,
         None => {}
     }
-    Report { seed, hash: world.hash, breach, reached }
+    run.trace = world.trace;
+    run.report(world.now, world.hash, breach, reached)
 }
 
-/// Something fails, or works again.
-fn strike(world: &mut World, rng: &mut Rng, is_fair: bool, reached: &mut Reached) {
+/// Injects a fault, or ends one. The draws do not depend on which faults `run` leaves out.
+fn strike(world: &mut World, rng: &mut Rng, is_fair: bool, reached: &mut Reached, run: &mut Run) {
     let participants = world.participants().to_vec();
+    let mut crash = |world: &mut World, id| {
+        let is_admitted = run.admits(world.now, Fault::PowerLoss);
+        if is_admitted {
+            world.crash(id);
+        }
+        u64::from(is_admitted)
+    };
     match rng.below(if is_fair { 4 } else { 7 }) {
-        0 => {
-            world.crash(COORDINATOR);
-            reached.coordinators_lost += 1;
-        }
-        1 => {
-            world.crash(*rng.pick(&participants));
-            reached.crashes += 1;
-        }
+        0 => reached.coordinators_lost += crash(world, COORDINATOR),
+        1 => reached.crashes += crash(world, *rng.pick(&participants)),
         2 => world.restart(*rng.pick(&participants)),
         3 => world.restart(COORDINATOR),
         4 => {
             let others = world.keepers().chain(participants).chain([COORDINATOR]);
             let side: Vec<NodeId> = others.filter(|_| rng.one_in(2)).collect();
-            world.cut(&side);
-            reached.cuts += 1;
+            if run.admits(world.now, Fault::Halves) {
+                world.cut(&side);
+                reached.cuts += 1;
+            }
         }
         5 => world.heal(),
         _ => {
             let keeper = *rng.pick(&KEEPERS);
-            if rng.one_in(2) { world.crash(keeper) } else { world.restart(keeper) }
+            if rng.one_in(2) {
+                crash(world, keeper);
+            } else {
+                world.restart(keeper);
+            }
         }
     }
 }
@@ -124,35 +123,9 @@ impl fmt::Display for Reached {
     }
 }
 
-impl Ran for Report {
-    type Sum = Reached;
-
-    fn seed(&self) -> u64 {
-        self.seed
-    }
-
-    fn hash(&self) -> u64 {
-        self.hash
-    }
-
-    fn has_failed(&self) -> bool {
-        self.breach.is_some()
-    }
-
-    fn add_to(&self, sum: &mut Reached) {
-        let Reached { commits, aborts, coordinators_lost, crashes, cuts, pauses, unknown } =
-            self.reached;
-        sum.commits += commits;
-        sum.aborts += aborts;
-        sum.coordinators_lost += coordinators_lost;
-        sum.crashes += crashes;
-        sum.cuts += cuts;
-        sum.pauses += pauses;
-        sum.unknown += unknown;
-    }
-
-    fn differing(self) -> Report {
-        Report { breach: Some("two runs of this seed differ".to_owned()), ..self }
+impl sim_kit::Counts for Reached {
+    fn add(&mut self, other: &Reached) {
+        sim_kit::add_fields!(self, other: commits aborts coordinators_lost crashes cuts pauses unknown);
     }
 }
 

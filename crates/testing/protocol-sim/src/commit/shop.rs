@@ -3,6 +3,7 @@
 use atomic_commit::Outcome;
 use atomic_commit::manager::{Branch, Fact};
 use atomic_commit::sweep::{Id, Record, View};
+use sim_kit::Violation;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A database, by its position.
@@ -41,7 +42,7 @@ impl Database {
         id: Id,
         branch: Branch,
         command: Command,
-    ) -> Result<Fact, String> {
+    ) -> Result<Fact, Violation> {
         let Some(work) = self.branches.get_mut(&(id, branch)) else {
             return Ok(match command {
                 Command::Finish(_) => Fact::Finished(branch),
@@ -55,7 +56,7 @@ impl Database {
                 Ok(Fact::Prepared(branch))
             }
             Command::Finish(Outcome::Commit) if !work.is_prepared => {
-                Err("AC3: a branch is to commit that is not prepared".to_owned())
+                Err(Violation::new("AC3", "a branch is to commit that is not prepared"))
             }
             Command::CommitAlone | Command::Finish(Outcome::Commit) => {
                 self.end(id, branch, Outcome::Commit);

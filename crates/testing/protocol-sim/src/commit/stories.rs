@@ -3,7 +3,7 @@
 use crate::commit::scene::{COORDINATOR, World, name};
 use atomic_commit::{Input, Outcome, Protocol, Stage};
 use base::NodeId;
-use sim_kit::Lines;
+use sim_kit::Trace;
 use std::fmt::Write;
 use std::time::Duration;
 
@@ -17,11 +17,11 @@ pub fn tell(protocol: Protocol) -> String {
         ("The network is cut when the first one knows that all have voted yes", is_cut),
     ] {
         let mut world = World::new(protocol, 3, 1);
-        world.lines = Lines::last(LINES_MAX);
+        world.trace = Trace::last(LINES_MAX);
         world.give(COORDINATOR, Input::Begin);
         story(&mut world);
         let end = summary(&world);
-        let lines = std::mem::take(&mut world.lines).into_kept().join("\n");
+        let lines = world.trace.take_lines().join("\n");
         writeln!(text, "{title}:\n\n{lines}\n\n{end}\n").expect("memory never fails");
     }
     text

@@ -6,9 +6,10 @@
 use crate::engines::change::Members;
 use crate::engines::history::{Chain, State};
 use crate::engines::votes::Votes;
-use base::{Lsn, Rng, Zxid};
+use base::{Lsn, Zxid};
 use broadcast::{Base, Item, Log, Record, Slot};
 use replication::{InForce, in_force};
+use sim_kit::disk::WriteBuffer;
 use sim_kit::hash::hash_bytes;
 use std::collections::{BTreeMap, VecDeque};
 
@@ -230,13 +231,9 @@ impl Durable {
 pub(crate) struct Disk {
     pub(crate) live: Image,
     pub(crate) durable: Image,
-    /// Records that are not durable, in their order.
-    pub(crate) pending: VecDeque<(Lsn, Record)>,
+    pub(crate) writes: WriteBuffer<Record>,
     /// The last record that the sync under way will make durable.
     pub(crate) syncing: Option<Lsn>,
-    /// The last durable record, and the last one that was appended.
-    pub(crate) upto: Lsn,
-    pub(crate) appended: Lsn,
     pub(crate) failed: bool,
     pub(crate) fails_next: bool,
     pub(crate) truncations: u64,
@@ -252,20 +249,19 @@ impl Disk {
 
     /// Appends a record. Returns how many entries of the log are as before.
     pub(crate) fn append(&mut self, lsn: Lsn, record: Record) -> usize {
-        self.appended = lsn;
         self.truncations +=
             u64::from(matches!(record, Record::Truncate { .. } | Record::Cut { .. }));
         let same = self.live.apply(&record);
-        self.pending.push_back((lsn, record));
+        self.writes.append(lsn, record);
         same
     }
 
     /// Begins a sync if there are records for it and no other one is under way.
     pub(crate) fn begin_sync(&mut self) -> bool {
-        if self.failed || self.syncing.is_some() || self.pending.is_empty() {
+        if self.failed || self.syncing.is_some() || self.writes.pending().is_empty() {
             return false;
         }
-        self.syncing = Some(self.appended);
+        self.syncing = Some(self.writes.appended());
         true
     }
 
@@ -274,33 +270,22 @@ impl Disk {
         let upto = self.syncing.take().expect("a sync is under way");
         if self.fails_next {
             (self.failed, self.fails_next) = (true, false);
-            return Err(self.pending.front().map_or(upto, |(lsn, _)| *lsn));
+            return Err(self.writes.pending().front().map_or(upto, |(lsn, _)| *lsn));
         }
-        while self.pending.front().is_some_and(|(lsn, _)| *lsn <= upto) {
-            let (_, record) = self.pending.pop_front().expect("the loop has seen the first record");
+        for record in self.writes.sync(upto) {
             self.durable.apply(&record);
         }
-        self.upto = upto;
         Ok(upto)
     }
 
     /// Loses the records that are not durable, except for the first `kept` of them.
     pub(crate) fn crash(&mut self, kept: usize) {
-        for (_, record) in self.pending.drain(..).take(kept) {
+        for record in self.writes.crash(kept) {
             self.durable.apply(&record);
         }
         self.live = self.durable.clone();
-        (self.syncing, self.upto, self.appended) = (None, Lsn::ZERO, Lsn::ZERO);
+        self.syncing = None;
         (self.failed, self.fails_next) = (false, false);
-    }
-
-    /// Draws how many records that are not durable survive a crash: none, all, or some.
-    pub(crate) fn survivors(&self, rng: &mut Rng) -> usize {
-        match rng.below(3) {
-            0 => 0,
-            1 => self.pending.len(),
-            _ => rng.between(0, self.pending.len() as u64) as usize,
-        }
     }
 
     /// Loses everything but the texts, which a server keeps beside the operator's files. `votes`

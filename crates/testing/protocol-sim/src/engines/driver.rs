@@ -46,6 +46,7 @@ impl<S: Subject> World<S> {
 
     /// Puts the events of the net into the queue.
     pub(crate) fn plan_net(&mut self) {
+        self.net.record(self.now, &mut self.run.trace);
         for (delay, event) in std::mem::take(&mut self.net.due) {
             self.schedule(delay, Event::Net(event));
         }
@@ -72,7 +73,7 @@ impl<S: Subject> World<S> {
                 self.mix(&[5, member as u64, peer as u64]);
                 if accepted {
                     let theirs = self.members[peer].host.node.0;
-                    self.note(member as u64, &format!("accepts {link:?} from {theirs}"));
+                    self.note(member as u64 + 1, &format!("accepts {link:?} from {theirs}"));
                 }
                 self.with(member, |host, now, scene| {
                     host.handle(now, Input::LinkUp { link, channel }, scene)
@@ -96,7 +97,7 @@ impl<S: Subject> World<S> {
         self.counts.starts += 1;
         self.update_file(index);
         let mut rng = self.rng.fork();
-        self.note(index as u64, "starts");
+        self.run.trace.record(self.now, || sim_kit::Event::Started { member: index });
         self.with(index, |host, now, scene| {
             host.declare(scene)?;
             host.recover(now, &mut rng, scene)
@@ -116,8 +117,8 @@ impl<S: Subject> World<S> {
             return Ok(());
         }
         self.counts.crashes += 1;
-        self.note(index as u64, "crashes");
-        let kept = self.members[index].host.disk.survivors(&mut self.rng);
+        self.run.trace.record(self.now, || sim_kit::Event::Stopped { member: index });
+        let kept = self.members[index].host.disk.writes.survivors(&mut self.rng);
         let member = &mut self.members[index];
         member.host.crash(kept);
         (member.paused, member.sync_trap, member.store_fails) = (false, None, false);
@@ -132,8 +133,10 @@ impl<S: Subject> World<S> {
             }
         }
         self.with(index, |host, _, scene| host.declare(scene))?;
-        let delay = self.around(self.unit);
-        self.schedule(delay, Event::Start { member: index });
+        if !self.is_manual {
+            let delay = self.around(self.unit);
+            self.schedule(delay, Event::Start { member: index });
+        }
         Ok(())
     }
 

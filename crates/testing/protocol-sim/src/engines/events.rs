@@ -11,13 +11,12 @@ use crate::engines::service::Notice;
 use crate::engines::subject::Subject;
 use base::{Machine, NodeId, Rng, Time, Zxid};
 use broadcast::{Input, LinkId};
-use sim_kit::Lines;
 use sim_kit::chance;
 use sim_kit::clock::Clock;
 use sim_kit::hash::{hash_bytes, mix};
 use sim_kit::net::{self, Manners, Net};
-use std::cmp::Ordering;
-use std::collections::{BTreeSet, BinaryHeap};
+use sim_kit::{Queue, Run};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// An event in the queue. Events that name a `run` are ignored if the member has restarted since.
@@ -39,33 +38,6 @@ pub(crate) enum Event {
     Heal,
     Poll,
 }
-
-struct Due {
-    at: Time,
-    order: u64,
-    event: Event,
-}
-
-impl Ord for Due {
-    fn cmp(&self, other: &Due) -> Ordering {
-        // The heap returns its greatest element, and that must be the earliest event.
-        (other.at, other.order).cmp(&(self.at, self.order))
-    }
-}
-
-impl PartialOrd for Due {
-    fn partial_cmp(&self, other: &Due) -> Option<Ordering> {
-        Some(self.cmp(other))
-    }
-}
-
-impl PartialEq for Due {
-    fn eq(&self, other: &Due) -> bool {
-        self.cmp(other) == Ordering::Equal
-    }
-}
-
-impl Eq for Due {}
 
 /// A member, and the faults that it has at present.
 pub(crate) struct Member<E> {
@@ -98,8 +70,7 @@ pub(crate) struct World<S: Subject> {
     pub(crate) now: Time,
     /// The engine's patience, in which all times of the run are measured.
     pub(crate) unit: Duration,
-    queue: BinaryHeap<Due>,
-    order: u64,
+    queue: Queue<Event>,
     pub(crate) members: Vec<Member<S::Engine>>,
     pub(crate) net: Net,
     pub(crate) judge: Judge,
@@ -114,11 +85,15 @@ pub(crate) struct World<S: Subject> {
     pub(crate) next_id: u64,
     pub(crate) counts: Counts,
     hash: u64,
-    lines: Lines,
+    pub(crate) run: Run,
+    /// Whether a caller drives the world. A member that crashed then stays down until it is started.
+    pub(crate) is_manual: bool,
 }
 
 impl<S: Subject> World<S> {
-    pub(crate) fn new(subject: S, options: Options, rng: Rng, lines: usize) -> World<S> {
+    pub(crate) fn new(subject: S, mut options: Options, rng: Rng, mut run: Run) -> World<S> {
+        run.parameters = format!("{options}; {}", subject.describe());
+        run.select(&mut options.strikes);
         let nodes = options.setup.everybody();
         let hosts = nodes.iter().enumerate().map(|(index, node)| {
             let mut host = Host::new(*node, index);
@@ -134,13 +109,12 @@ impl<S: Subject> World<S> {
         let Options { latency, cuts, .. } = options;
         let accept = subject.accept_size();
         let manners = Manners { latency, patience: unit, cuts };
-        let mut world = World {
+        World {
             unit,
             subject,
             rng,
             now: Time::ZERO,
-            queue: BinaryHeap::new(),
-            order: 0,
+            queue: Queue::default(),
             members,
             net: Net::new(count, manners),
             judge: Judge::new(S::UNIQUE_PLACES, &options.setup, accept),
@@ -153,11 +127,10 @@ impl<S: Subject> World<S> {
             next_id: 1,
             counts: Counts::default(),
             hash: 0,
-            lines: Lines::last(lines),
+            run,
+            is_manual: false,
             options,
-        };
-        world.begin();
-        world
+        }
     }
 
     /// Gives all members the same history, if the subject begins with one.
@@ -180,7 +153,8 @@ impl<S: Subject> World<S> {
         self.judge.shown(NodeId(0), chain).expect("all members have the first entry");
     }
 
-    fn begin(&mut self) {
+    /// Plans the starts of the members and, unless a caller drives the world, the load and the faults.
+    pub(crate) fn begin(&mut self) {
         self.found();
         for member in 0..self.members.len() {
             let delay = self.between(Duration::ZERO, self.unit);
@@ -190,6 +164,9 @@ impl<S: Subject> World<S> {
                 self.schedule(delay, Event::Checkpoint { member });
             }
         }
+        if self.is_manual {
+            return;
+        }
         for index in 0..self.options.strikes.len() {
             let at = self.options.strikes[index].at;
             self.schedule(at.since(Time::ZERO), Event::Strike { index });
@@ -198,11 +175,11 @@ impl<S: Subject> World<S> {
         self.schedule(self.options.duration, Event::Heal);
     }
 
-    pub(crate) fn run(mut self, seed: u64) -> Report {
+    pub(crate) fn run(mut self) -> Report {
+        self.begin();
         let mut ending = Ok(());
-        while self.phase != Phase::Done {
-            let Some(due) = self.queue.pop() else { break };
-            ending = self.step(due);
+        while self.phase != Phase::Done && self.queue.next_at().is_some() {
+            ending = self.next_event(Time(u64::MAX)).map(drop);
             if ending.is_ok() && self.has_run_too_long() {
                 ending = violated("a run ends", format!("{} steps", self.counts.steps));
             }
@@ -228,9 +205,8 @@ impl<S: Subject> World<S> {
             self.counts.resets += member.host.resets;
             self.counts.truncations += member.host.disk.truncations;
         }
-        let lines = self.lines.into_kept();
-        let violation = ending.err().map(|violation| (self.now, violation));
-        Report { seed, violation, hash: self.hash, counts: self.counts, lines }
+        self.counts.slowest.1 = self.run.seed;
+        self.run.report(self.now, self.hash, ending.err(), self.counts)
     }
 
     /// Without a quorum, members may repeat their votes to each other for the whole run. That is
@@ -243,21 +219,15 @@ impl<S: Subject> World<S> {
         self.counts.steps > STEPS_MAX + repeated
     }
 
-    fn step(&mut self, due: Due) -> Step {
-        self.now = due.at;
+    /// Implements [`sim_kit::Simulation::step`].
+    pub(crate) fn next_event(&mut self, until: Time) -> Result<bool, sim_kit::Violation> {
+        let Some((at, event)) = self.queue.pop(until) else {
+            self.now = until.max(self.now);
+            return Ok(false);
+        };
+        self.now = at;
         self.counts.steps += 1;
-        self.dispatch(due.event)
-    }
-
-    /// Goes on until this time.
-    pub(crate) fn run_until(&mut self, until: Time) -> Step {
-        while self.queue.peek().is_some_and(|due| due.at <= until)
-            && let Some(due) = self.queue.pop()
-        {
-            self.step(due)?;
-        }
-        self.now = until;
-        Ok(())
+        self.dispatch(event).map(|()| true)
     }
 
     fn dispatch(&mut self, event: Event) -> Step {
@@ -339,7 +309,6 @@ impl<S: Subject> World<S> {
         act: impl FnOnce(&mut Host<S::Engine>, Time, &mut Scene<'_, S>) -> Step,
     ) -> Step {
         let mut effects = std::mem::take(&mut self.effects);
-        let mut lines = Vec::new();
         let member = &mut self.members[index];
         let mut scene = Scene {
             subject: &self.subject,
@@ -348,12 +317,10 @@ impl<S: Subject> World<S> {
             peers: &self.net.peers[index],
             logs: &self.logs,
             notices: &mut self.notices,
-            lines: self.lines.are_wanted().then_some(&mut lines),
+            trace: &mut self.run.trace,
+            now: self.now,
         };
-        let step = act(&mut member.host, member.clock.local(self.now), &mut scene);
-        let node = member.host.node.0;
-        lines.iter().for_each(|line| self.note(node, line));
-        step?;
+        act(&mut member.host, member.clock.local(self.now), &mut scene)?;
         self.perform_all(index, effects)
     }
 
@@ -442,8 +409,7 @@ impl<S: Subject> World<S> {
     }
 
     pub(crate) fn schedule(&mut self, delay: Duration, event: Event) {
-        self.order += 1;
-        self.queue.push(Due { at: self.now + delay, order: self.order, event });
+        self.queue.push(self.now + delay, event);
     }
 
     /// Adds an input or an output to the hash of the run.
@@ -456,7 +422,7 @@ impl<S: Subject> World<S> {
     }
 
     pub(crate) fn note(&mut self, node: u64, line: &str) {
-        self.lines.keep(self.now, || format!("{node} {line}"));
+        self.run.trace.detail(self.now, || format!("{node} {line}"));
     }
 
     pub(crate) fn between(&mut self, low: Duration, high: Duration) -> Duration {

@@ -150,14 +150,7 @@ pub fn explore<S: Subject>(bounds: &Bounds, build: impl Fn(&Setup) -> S) -> Expl
 where
     S::Engine: Clone + Hash,
 {
-    let voters = (1..=bounds.members).map(base::NodeId).collect();
-    let setup = Setup {
-        voters,
-        observers: Vec::new(),
-        groups: Vec::new(),
-        spares: Vec::new(),
-        changes: false,
-    };
+    let setup = Setup::voters(bounds.members);
     let subject = build(&setup);
     let mut explored = Explored::default();
     match Small::begin(&subject, &setup, bounds) {

@@ -3,10 +3,10 @@
 
 use crate::engines::events::{Event, World};
 use crate::engines::judge::{Step, violated};
-use crate::engines::options::Fault;
 use crate::engines::subject::Subject;
 use base::{Time, Zxid};
 use broadcast::View;
+use sim_kit::Fault;
 use sim_kit::clock::UNIT;
 use sim_kit::partition::pairs;
 use std::time::Duration;

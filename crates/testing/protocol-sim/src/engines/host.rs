@@ -15,6 +15,7 @@ use crate::engines::transfer::Fetch;
 use base::{Lsn, Machine, NodeId, Rng, Time, Zxid};
 use broadcast::{Addresses, Channel, Input, LinkId, Order, Output, Record, View};
 use bytes::Bytes;
+use sim_kit::{Event, Trace};
 use std::collections::{BTreeMap, VecDeque};
 
 /// What a host asks of the simulated network and disk.
@@ -93,8 +94,9 @@ pub(crate) struct Scene<'a, S> {
     pub(crate) peers: &'a BTreeMap<LinkId, usize>,
     pub(crate) logs: &'a [crate::engines::history::Chain],
     pub(crate) notices: &'a mut Vec<Notice>,
-    /// The lines of the trace, if one is written.
-    pub(crate) lines: Option<&'a mut Vec<String>>,
+    pub(crate) trace: &'a mut Trace,
+    /// The simulated time, which may differ from the member's clock.
+    pub(crate) now: Time,
 }
 
 /// A member: its engine, service, disk and links.
@@ -215,9 +217,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         input: Input,
         scene: &mut Scene<'_, S>,
     ) -> Step {
-        if let Some(lines) = &mut scene.lines {
-            lines.push(format!("<- {}", show_input(&input)));
-        }
+        scene.trace.detail(scene.now, || format!("{} <- {}", self.node.0, show_input(&input)));
         self.is_failing = matches!(input, Input::DiskFailed { .. });
         self.silent |= self.is_failing;
         let Some(engine) = &mut self.engine else { return Ok(()) };
@@ -232,9 +232,13 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
         scene: &mut Scene<'_, S>,
     ) -> Step {
         for output in out.drain(..) {
-            if let Some(lines) = &mut scene.lines {
-                lines.push(format!("-> {}", show_output(scene.subject, &self.links, &output)));
-            }
+            scene.trace.record(scene.now, || {
+                if let Output::Trace(event) = &output {
+                    return Event::Protocol { member: self.index, event: event.clone() };
+                }
+                let text = show_output(scene.subject, &self.links, &output);
+                Event::Detail(format!("{} -> {text}", self.node.0))
+            });
             if let Some(left) = &mut self.fuse {
                 if *left == 0 {
                     scene.effects.push(Effect::Crash);
@@ -296,7 +300,9 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
             | Output::Forwarded { .. }
             | Output::Answered { .. }
             | Output::HeartbeatHeard { .. }
-            | Output::ResetTo { .. } => self.service.queue(output, self.disk.appended, S::ORDER),
+            | Output::ResetTo { .. } => {
+                self.service.queue(output, self.disk.writes.appended(), S::ORDER)
+            }
         }
         Ok(())
     }
@@ -311,8 +317,9 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
             let evidence = format!("node {} persists after its disk has failed", self.node.0);
             return violated("a member with a failed disk is silent", evidence);
         }
-        if lsn <= self.disk.appended {
-            let evidence = format!("node {}: {lsn:?} after {:?}", self.node.0, self.disk.appended);
+        if lsn <= self.disk.writes.appended() {
+            let evidence =
+                format!("node {}: {lsn:?} after {:?}", self.node.0, self.disk.writes.appended());
             return violated("an lsn is never used twice", evidence);
         }
         let mut chain = self.disk.live.tip().1;
@@ -382,7 +389,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
     ) -> Step {
         loop {
             let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
-            let upto = self.disk.upto;
+            let upto = self.disk.writes.durable();
             let open = |held: &Held| !matches!(held, Held::Frame { after, .. } if *after > upto);
             if !link.held.front().is_some_and(open) {
                 return Ok(());
@@ -421,39 +428,18 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
 }
 
 fn show_input(input: &Input) -> String {
-    match input {
-        Input::Received { link, bytes } => format!("Received {link:?} [{}]", bytes.len()),
-        Input::TimerExpired
-        | Input::Proposed(_)
-        | Input::ReadRequested { .. }
-        | Input::Forward { .. }
-        | Input::Answer { .. }
-        | Input::Heartbeat { .. }
-        | Input::LinkUp { .. }
-        | Input::LinkDown { .. }
-        | Input::ListenFailed { .. }
-        | Input::TransferRequested { .. }
-        | Input::Checkpointed { .. }
-        | Input::Durable { .. }
-        | Input::DiskFailed { .. }
-        | Input::SnapshotReceived { .. }
-        | Input::SnapshotInstalled { .. }
-        | Input::SnapshotRefused { .. }
-        | Input::ResetDone { .. }
-        | Input::ResetFailed { .. }
-        | Input::LogRead { .. } => {
-            let mut text = format!("{input:?}");
-            text.truncate(text.floor_char_boundary(LINE_MAX));
-            text
-        }
-    }
+    let Input::Received { link, bytes } = input else { return shortened(format!("{input:?}")) };
+    format!("Received {link:?} [{}]", bytes.len())
+}
+
+fn shortened(mut text: String) -> String {
+    text.truncate(text.floor_char_boundary(LINE_MAX));
+    text
 }
 
 fn show_output<S: Subject>(subject: &S, links: &BTreeMap<LinkId, Link>, output: &Output) -> String {
     let Output::Send { link, frame, after } = output else {
-        let mut text = format!("{output:?}");
-        text.truncate(text.floor_char_boundary(LINE_MAX));
-        return text;
+        return shortened(format!("{output:?}"));
     };
     let channel = links.get(link).map_or(Channel(0), |link| link.channel);
     format!("Send {link:?} [{}] {after:?} {}", frame.len(), subject.show(channel, frame))

@@ -12,31 +12,16 @@ use crate::engines::quorums::Quorums;
 use crate::engines::subject::Setup;
 use base::{NodeId, Zxid};
 use broadcast::Item;
+pub(crate) use sim_kit::Violation;
 use sim_kit::hash::hash_bytes;
 use std::collections::BTreeMap;
-use std::fmt;
-
-/// A broken rule, with its evidence.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Violation {
-    /// The rule that was broken.
-    pub rule: &'static str,
-    /// The two facts that contradict each other.
-    pub evidence: String,
-}
-
-impl fmt::Display for Violation {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {}", self.rule, self.evidence)
-    }
-}
 
 /// The result of a step: success, or the rule that it broke.
 pub(crate) type Step = Result<(), Violation>;
 
 /// The result of a step that broke this rule.
 pub(crate) fn violated(rule: &'static str, evidence: String) -> Step {
-    Err(Violation { rule, evidence })
+    Err(Violation::new(rule, evidence))
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -169,14 +154,14 @@ impl Judge {
             if let Some(known) = self.by_zxid.get(&at) {
                 let (rule, known) = ("a position names one entry, for ever", self.describe(*known));
                 let evidence = format!("known {known}, now {}", self.describe_entry(&new));
-                return Err(Violation { rule, evidence });
+                return Err(Violation::new(rule, evidence));
             }
             let last = self.zxid_of(before);
             let in_epoch = last.epoch() == at.epoch() && last.counter() + 1 == at.counter();
             let first = last.epoch() < at.epoch() && at.counter() == 1;
             if !in_epoch && !first {
                 let evidence = format!("{at} by node {} behind {last}", by.0);
-                return Err(Violation { rule: "positions follow one another", evidence });
+                return Err(Violation::new("positions follow one another", evidence));
             }
             self.by_zxid.insert(at, chain);
         }

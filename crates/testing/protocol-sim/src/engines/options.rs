@@ -2,113 +2,50 @@
 
 use crate::engines::subject::Setup;
 use base::{NodeId, Rng};
+use sim_kit::Fault;
 use sim_kit::chance::log_uniform;
 use sim_kit::strikes::{self, Strike};
 use std::fmt;
 use std::time::Duration;
 
-/// A kind of fault.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Fault {
-    /// One member is cut off from all others.
-    Isolate,
-    /// The members are cut in two groups, by chance.
-    Halves,
-    /// Two halves and one member that reaches both.
-    Bridge,
-    /// Each member reaches only the two beside it, so that several majorities overlap.
-    Ring,
-    /// One member cannot send, or cannot receive.
-    OneWay,
-    /// One direction of one pair is blocked.
-    OneLink,
-    /// The connection of a pair is blocked and restored many times.
-    Flapping,
-    /// The primary is isolated.
-    PrimaryIsolated,
-    /// Members are cut off one by one, and come back in another order.
-    Swizzle,
-    /// One direction between two members is slow.
-    SlowLink,
-    /// Connections break.
-    LinkReset,
-    /// A member crashes.
-    Crash,
-    /// A member crashes between two outputs of its engine.
-    Boundary,
-    /// A member crashes when a sync begins, or when it has ended and the engine does not know yet.
-    SyncBoundary,
-    /// A member crashes again and again.
-    CrashLoop,
-    /// All members crash at about the same time.
-    MassRestart,
-    /// A member's process is paused for a while.
-    Pause,
-    /// A disk is slow.
-    SlowDisk,
-    /// A sync fails.
-    DiskFailure,
-    /// A clock runs faster or slower.
-    ClockRate,
-    /// A clock jumps ahead.
-    ClockJump,
-    /// A member restarts with an empty disk: an observer, or a voter if the others can do without
-    /// it.
-    Wipe,
-    /// A state from another member cannot be stored.
-    StoreFailure,
-    /// A member's disk is copied, or replaced by an earlier copy.
-    OldCopy,
-    /// A member of another ensemble runs at a member's address.
-    ReusedAddress,
-    /// A voter is wiped after the primary was replaced, and then reaches only that old primary.
-    WipeAfterFailover,
-    /// An operator changes the members.
-    Reconfigure,
-    /// An operator wants another member to lead.
-    Transfer,
-}
+/// The faults that seeds draw for every engine.
+const FAULTS: [Fault; 25] = [
+    Fault::Isolate,
+    Fault::Halves,
+    Fault::Bridge,
+    Fault::Ring,
+    Fault::OneWay,
+    Fault::OneLink,
+    Fault::Flapping,
+    Fault::IsolateLeader,
+    Fault::Swizzle,
+    Fault::SlowLink,
+    Fault::LinkReset,
+    Fault::PowerLoss,
+    Fault::Boundary,
+    Fault::SyncBoundary,
+    Fault::CrashLoop,
+    Fault::MassRestart,
+    Fault::Pause,
+    Fault::SlowDisk,
+    Fault::SyncError,
+    Fault::ClockRate,
+    Fault::ClockJump,
+    Fault::Wipe,
+    Fault::StoreFailure,
+    Fault::Reconfigure,
+    Fault::TransferLeadership,
+];
 
-impl Fault {
-    /// Every kind of fault.
-    pub const ALL: [Fault; 25] = [
-        Fault::Isolate,
-        Fault::Halves,
-        Fault::Bridge,
-        Fault::Ring,
-        Fault::OneWay,
-        Fault::OneLink,
-        Fault::Flapping,
-        Fault::PrimaryIsolated,
-        Fault::Swizzle,
-        Fault::SlowLink,
-        Fault::LinkReset,
-        Fault::Crash,
-        Fault::Boundary,
-        Fault::SyncBoundary,
-        Fault::CrashLoop,
-        Fault::MassRestart,
-        Fault::Pause,
-        Fault::SlowDisk,
-        Fault::DiskFailure,
-        Fault::ClockRate,
-        Fault::ClockJump,
-        Fault::Wipe,
-        Fault::StoreFailure,
-        Fault::Reconfigure,
-        Fault::Transfer,
-    ];
-
-    /// The faults that only engines survive whose members store their ensemble's identity. A copy
-    /// takes one strike to be made and another to be restored, at the same member.
-    pub(crate) const OF_IDENTITIES: [Fault; 5] = [
-        Fault::OldCopy,
-        Fault::OldCopy,
-        Fault::OldCopy,
-        Fault::ReusedAddress,
-        Fault::WipeAfterFailover,
-    ];
-}
+/// The faults that only engines survive whose members store their ensemble's identity. A copy
+/// takes one strike to be made and another to be restored, at the same member.
+pub(crate) const IDENTITY_FAULTS: [Fault; 5] = [
+    Fault::OldCopy,
+    Fault::OldCopy,
+    Fault::OldCopy,
+    Fault::ReusedAddress,
+    Fault::WipeAfterFailover,
+];
 
 /// The parameters of a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -118,7 +55,7 @@ pub struct Options {
     /// How long faults may happen.
     pub duration: Duration,
     /// The faults, by time.
-    pub strikes: Vec<Strike<Fault>>,
+    pub strikes: Vec<Strike>,
     /// The mean time that a frame needs to the other member.
     pub latency: Duration,
     /// The mean time that a sync takes.
@@ -143,6 +80,26 @@ pub struct Options {
 }
 
 impl Options {
+    /// A fast network and fast disks, without faults or an end. `think` is the mean time between
+    /// requests.
+    pub(crate) fn calm(setup: Setup, think: Duration) -> Options {
+        Options {
+            setup,
+            duration: Duration::from_secs(1_000_000),
+            strikes: Vec::new(),
+            latency: Duration::from_micros(200),
+            sync: Duration::from_millis(1),
+            cuts: 0,
+            think,
+            burst: 1,
+            window: 1000,
+            reads: 0,
+            checkpoint: Duration::ZERO,
+            kept: 1,
+            core_only: false,
+        }
+    }
+
     /// Plans these faults too.
     pub(crate) fn add_operators(&mut self, rng: &mut Rng, patience: Duration, faults: &[Fault]) {
         let (unit, duration) = (patience.as_nanos() as u64, self.duration.as_nanos() as u64);
@@ -156,7 +113,7 @@ impl Options {
         let unit = patience.as_nanos() as u64;
         let duration = unit * rng.between(15, 60);
         let latency = log_uniform(rng, 20_000, unit / 40);
-        let strikes = strikes::draw(rng, &Fault::ALL, unit, duration);
+        let strikes = strikes::draw(rng, &FAULTS, unit, duration);
         Options {
             setup,
             duration: Duration::from_nanos(duration),

@@ -6,8 +6,9 @@
 use crate::engines::events::World;
 use crate::engines::options::Options;
 use crate::engines::subject::{Setup, Subject};
-use base::{NodeId, Rng};
+use base::Rng;
 use sim_kit::damage::Damage;
+use sim_kit::{Run, Simulation};
 use std::time::Duration;
 
 /// Runs an ensemble to which this happens, with the engine as servers run it. Returns the time in
@@ -17,39 +18,24 @@ use std::time::Duration;
 /// If the engine breaks its promises, or no member leads before.
 #[must_use]
 pub fn outage<S: Subject>(seed: u64, damage: Damage) -> Duration {
-    let nodes = (1..=damage.members() as u64).map(NodeId).collect();
-    let setup =
-        Setup { voters: nodes, observers: vec![], groups: vec![], spares: vec![], changes: false };
+    let setup = Setup::voters(damage.members() as u64);
     let subject = S::usual(&setup);
-    let options = Options {
-        setup,
-        duration: Duration::from_secs(1_000_000),
-        strikes: Vec::new(),
-        latency: Duration::from_micros(200),
-        sync: Duration::from_millis(1),
-        cuts: 0,
-        think: Duration::from_millis(20),
-        burst: 1,
-        window: 1000,
-        reads: 0,
-        checkpoint: Duration::ZERO,
-        kept: 1,
-        core_only: false,
-    };
-    let mut world = World::new(subject, options, Rng::new(seed), 0);
+    let options = Options::calm(setup, Duration::from_millis(20));
+    let mut world = World::new(subject, options, Rng::new(seed), Run::new(seed));
+    world.begin();
     world.suffer(damage).unwrap_or_else(|violation| panic!("seed {seed}: {violation}"))
 }
 
 impl<S: Subject> World<S> {
-    fn suffer(&mut self, damage: Damage) -> Result<Duration, crate::engines::Violation> {
-        self.run_until(self.now + WARM_UP)?;
+    fn suffer(&mut self, damage: Damage) -> Result<Duration, sim_kit::Violation> {
+        self.run_for(WARM_UP)?;
         let leader = self.primary().expect("an ensemble without faults has a leader");
         let hub = (leader + 1) % self.members.len();
         if damage == Damage::Constrained {
             // The hub falls behind, without noticing that it is cut off.
             let both = [(leader, hub), (hub, leader)];
             self.net.block(&both);
-            self.run_until(self.now + Damage::LAG)?;
+            self.run_for(Damage::LAG)?;
         }
         let blocked = damage.blocked(leader, hub);
         self.net.block(&blocked);
@@ -57,7 +43,7 @@ impl<S: Subject> World<S> {
         let (mut written, mut since, mut stopped) = (self.judge.decided(), began, Duration::ZERO);
         let mut is_cut = true;
         while self.now.since(began) < Damage::LASTS {
-            self.run_until(self.now + STEP)?;
+            self.run_for(STEP)?;
             let stands = self.now.since(since);
             let is_over = self.now.since(began) >= Damage::LASTS;
             if self.judge.decided() > written || is_over {

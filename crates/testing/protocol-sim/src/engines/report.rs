@@ -1,9 +1,7 @@
 //! Counts of what runs have reached. That a run does not fail proves little if it never came to the
 //! rare cases.
 
-use crate::engines::judge::Violation;
-use crate::engines::options::Fault;
-use base::Time;
+use sim_kit::{Fault, add_fields};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
@@ -49,49 +47,16 @@ pub struct Counts {
     pub slowest: (u64, u64),
 }
 
-impl Counts {
-    /// Adds the counts of another run.
-    pub fn add(&mut self, other: &Counts) {
-        self.simulated += other.simulated;
+impl sim_kit::Counts for Counts {
+    fn add(&mut self, other: &Counts) {
         for (fault, count) in &other.faults {
             *self.faults.entry(*fault).or_default() += count;
         }
         self.slowest = self.slowest.max(other.slowest);
-        for (sum, more) in self.numbers().into_iter().zip(other.clone().numbers()) {
-            *sum += *more;
-        }
-    }
-
-    fn numbers(&mut self) -> [&mut u64; 27] {
-        [
-            &mut self.seeds,
-            &mut self.steps,
-            &mut self.proposed,
-            &mut self.decided,
-            &mut self.acknowledged,
-            &mut self.reads,
-            &mut self.primaries,
-            &mut self.replicas,
-            &mut self.periods,
-            &mut self.starts,
-            &mut self.crashes,
-            &mut self.dials,
-            &mut self.frames,
-            &mut self.truncations,
-            &mut self.transfers,
-            &mut self.resets,
-            &mut self.log_reads,
-            &mut self.checkpoints,
-            &mut self.wiped_voters,
-            &mut self.restored_copies,
-            &mut self.strangers,
-            &mut self.readmitted,
-            &mut self.roll_overs,
-            &mut self.replica_reads,
-            &mut self.grouped,
-            &mut self.refused,
-            &mut self.changes,
-        ]
+        add_fields!(self, other: seeds steps simulated proposed decided acknowledged reads primaries
+            replicas periods starts crashes dials frames truncations transfers resets log_reads
+            checkpoints wiped_voters restored_copies strangers readmitted roll_overs replica_reads
+            grouped refused changes);
     }
 }
 
@@ -149,16 +114,4 @@ impl fmt::Display for Counts {
 }
 
 /// The result of one run.
-#[derive(Clone, Debug)]
-pub struct Report {
-    /// The seed of the run.
-    pub seed: u64,
-    /// The rule that was broken, if any, and the time.
-    pub violation: Option<(Time, Violation)>,
-    /// The hash of all inputs and outputs. Two runs of one seed must have the same.
-    pub hash: u64,
-    /// What the run reached.
-    pub counts: Counts,
-    /// The last lines of the trace, oldest first, if they were asked for.
-    pub lines: Vec<String>,
-}
+pub type Report = sim_kit::Report<Counts>;

@@ -181,7 +181,7 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
     /// Handles the queued outputs whose gates are open.
     pub(crate) fn serve<S: Subject<Engine = E>>(&mut self, scene: &mut Scene<'_, S>) -> Step {
         while self.service.busy.is_none() {
-            let upto = self.disk.upto;
+            let upto = self.disk.writes.durable();
             let waits = match self.service.queue.front() {
                 None => return Ok(()),
                 Some(Queued::Output(Output::Deliver { after, .. }, _)) => *after > upto,

@@ -8,10 +8,10 @@ pub(crate) mod zab;
 use crate::engines::change::Members;
 use crate::engines::disk::Durable;
 use crate::engines::fallback::QuorumInForce;
-use crate::engines::options::Fault;
 use base::{NodeId, Rng, Time, Zxid};
 use broadcast::{Channel, Engine, Item, Order, Output};
 use bytes::Bytes;
+use sim_kit::Fault;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -45,6 +45,13 @@ pub enum Changes {
 }
 
 impl Setup {
+    /// Voters with the IDs from 1 to `count`, which never change.
+    #[must_use]
+    pub fn voters(count: u64) -> Setup {
+        let voters = (1..=count).map(NodeId).collect();
+        Setup { voters, observers: vec![], groups: vec![], spares: vec![], changes: false }
+    }
+
     /// All members, voters first.
     #[must_use]
     pub fn members(&self) -> Vec<NodeId> {

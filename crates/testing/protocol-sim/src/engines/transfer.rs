@@ -30,7 +30,9 @@ impl<E: Machine<Input = Input, Output = Output>> Host<E> {
     ) -> Step {
         let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
         link.fetch = Some(Fetch { at, bytes: Vec::new(), complete: None });
-        self.service.queue.push_back(Queued::Install { link: id, mark: self.disk.appended });
+        self.service
+            .queue
+            .push_back(Queued::Install { link: id, mark: self.disk.writes.appended() });
         self.more(id, &rest, scene)
     }
 

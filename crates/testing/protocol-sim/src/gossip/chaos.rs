@@ -4,42 +4,27 @@ use crate::gossip::host::Power;
 use crate::gossip::judge::Judge;
 use crate::gossip::swarm::Swarm;
 use base::{Rng, Time};
+use sim_kit::Fault;
 use sim_kit::chance::{between, log_uniform};
 use sim_kit::partition::Cut;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use swim::Input;
 
-/// What can happen to a cluster, good or bad.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Fault {
-    Exit,
-    PowerCut,
-    Stall,
-    Bursts,
-    Loss,
-    Disorder,
-    Partition,
-    Deafness,
-    ClockJump,
-    Leave,
-    Describe,
-    Spread,
-}
-
+/// The faults and operator actions that seeds draw.
 pub(crate) const FAULTS: [Fault; 12] = [
-    Fault::Exit,
-    Fault::PowerCut,
-    Fault::Stall,
-    Fault::Bursts,
-    Fault::Loss,
-    Fault::Disorder,
-    Fault::Partition,
-    Fault::Deafness,
+    Fault::Kill,
+    Fault::PowerLoss,
+    Fault::Pause,
+    Fault::RepeatedPauses,
+    Fault::PacketLoss,
+    Fault::Reordering,
+    Fault::AnyPartition,
+    Fault::DatagramsBlocked,
     Fault::ClockJump,
     Fault::Leave,
-    Fault::Describe,
-    Fault::Spread,
+    Fault::UpdateMetadata,
+    Fault::Broadcast,
 ];
 
 /// What ends a fault.
@@ -64,6 +49,10 @@ fn lasts(rng: &mut Rng) -> Duration {
 }
 
 /// Lets a fault happen. Returns what will end it, and when.
+#[expect(
+    clippy::wildcard_enum_match_arm,
+    reason = "the fault is not modelled, or not possible now"
+)]
 pub(crate) fn strike(
     swarm: &mut Swarm,
     judge: &mut Judge,
@@ -73,23 +62,26 @@ pub(crate) fn strike(
     let mut rng = Rng::new(seed);
     let host = rng.below(swarm.hosts.len() as u64) as usize;
     let until = swarm.now + lasts(&mut rng);
+    swarm.trace.record(swarm.now, || sim_kit::Event::Fault { fault, member: host });
     let everybody = |judge: &mut Judge, swarm: &Swarm| {
         (0..swarm.hosts.len()).for_each(|host| judge.disturb(host, until));
     };
     match fault {
-        Fault::Exit | Fault::PowerCut if swarm.hosts[host].swim.is_some() => {
-            let power = if fault == Fault::Exit { Power::NoProcess } else { Power::Off };
+        Fault::Kill | Fault::PowerLoss if swarm.hosts[host].swim.is_some() => {
+            let power = if fault == Fault::Kill { Power::NoProcess } else { Power::Off };
             swarm.stop(host, power);
             judge.disturb(host, until);
             Some((until, Mend::Start(host, rng.one_in(2))))
         }
-        Fault::Stall => {
+        Fault::Pause => {
             swarm.stall(host, until.since(swarm.now));
             judge.disturb(host, until);
             None
         }
-        Fault::Bursts => Some((swarm.now, Mend::StallAgain(host, rng.between(2, 30) as u32))),
-        Fault::Loss => {
+        Fault::RepeatedPauses => {
+            Some((swarm.now, Mend::StallAgain(host, rng.between(2, 30) as u32)))
+        }
+        Fault::PacketLoss => {
             swarm.net.loss = log_uniform(&mut rng, 10, 500);
             // The defaults must stand this much.
             if swarm.net.loss > 50 {
@@ -97,12 +89,12 @@ pub(crate) fn strike(
             }
             Some((until, Mend::KeepDatagrams))
         }
-        Fault::Disorder => {
+        Fault::Reordering => {
             swarm.net.jitter = Duration::from_micros(log_uniform(&mut rng, 1_000, 40_000));
             swarm.net.doubled = rng.between(0, 300);
             Some((until, Mend::Order))
         }
-        Fault::Partition => {
+        Fault::AnyPartition => {
             let cuts =
                 [Cut::Isolate, Cut::Halves, Cut::Bridge, Cut::Ring, Cut::OneWay, Cut::OneLink];
             let count = swarm.hosts.len();
@@ -110,9 +102,9 @@ pub(crate) fn strike(
             everybody(judge, swarm);
             Some((until, Mend::Unblock))
         }
-        Fault::Deafness => {
+        Fault::DatagramsBlocked => {
             let other = rng.below(swarm.hosts.len() as u64) as usize;
-            swarm.net.deaf.extend([(host, other), (other, host)]);
+            swarm.net.datagrams_blocked.extend([(host, other), (other, host)]);
             everybody(judge, swarm);
             Some((until, Mend::Hear))
         }
@@ -129,16 +121,16 @@ pub(crate) fn strike(
             let until = until.max(swarm.now + Duration::from_secs(2));
             Some((until, Mend::Start(host, rng.one_in(2))))
         }
-        Fault::Describe if swarm.hosts[host].is_running() => {
+        Fault::UpdateMetadata if swarm.hosts[host].is_running() => {
             swarm.give(host, Input::Describe(format!("{seed}").into()));
             None
         }
-        Fault::Spread if swarm.hosts[host].is_running() => {
+        Fault::Broadcast if swarm.hosts[host].is_running() => {
             let subject = rng.below(3);
             swarm.give(host, Input::Spread { subject, bytes: format!("{seed}").into() });
             None
         }
-        Fault::Exit | Fault::PowerCut | Fault::Leave | Fault::Describe | Fault::Spread => None,
+        _ => None,
     }
 }
 
@@ -155,10 +147,10 @@ pub(crate) fn mend(swarm: &mut Swarm, judge: &mut Judge, mend: Mend) -> Option<(
             }
         }
         Mend::Unblock => swarm.net.blocked = BTreeSet::new(),
-        Mend::Hear => swarm.net.deaf = BTreeSet::new(),
+        Mend::Hear => swarm.net.datagrams_blocked = BTreeSet::new(),
         Mend::KeepDatagrams => swarm.net.loss = 0,
         Mend::Order => {
-            let calm = crate::gossip::net::Net::default();
+            let calm = sim_kit::packets::PacketNet::default();
             (swarm.net.jitter, swarm.net.doubled) = (calm.jitter, 0);
         }
         Mend::StallAgain(host, times) => {

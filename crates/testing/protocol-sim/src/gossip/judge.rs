@@ -3,6 +3,7 @@
 
 use crate::gossip::swarm::{Said, Swarm, Told};
 use base::Time;
+use sim_kit::Violation;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use swim::{DATAGRAM_MAX, Event, Name, SEAL_MAX, State};
@@ -28,7 +29,7 @@ pub(crate) struct Judge {
     disturbed: BTreeMap<usize, Time>,
     /// Whether members forget who has left, in this run. They may then hear of it again.
     pub(crate) forgets: bool,
-    pub(crate) breach: Option<String>,
+    pub(crate) breach: Option<Violation>,
 }
 
 /// Who was not disturbed for this long must not be taken for dead: suspicions of a process that
@@ -46,9 +47,9 @@ impl Judge {
         self.disturbed.get(&host).is_none_or(|until| now.since(*until) > CALM)
     }
 
-    fn breaks(&mut self, now: Time, what: String) {
-        let at = now.as_millis();
-        self.breach.get_or_insert_with(|| format!("{what}, at {at} ms"));
+    /// Records a violation, unless there is an earlier one.
+    pub(crate) fn breaks(&mut self, rule: &'static str, what: String) {
+        self.breach.get_or_insert(Violation::new(rule, what));
     }
 
     /// Looks at all members that have had an input.
@@ -60,7 +61,7 @@ impl Judge {
             self.look_at(swarm, host);
         }
         if swarm.traffic.largest > DATAGRAM_MAX - SEAL_MAX {
-            self.breaks(swarm.now, format!("G6: a datagram of {} bytes", swarm.traffic.largest));
+            self.breaks("G6", format!("a datagram of {} bytes", swarm.traffic.largest));
         }
         for said in std::mem::take(&mut swarm.said) {
             self.listen(swarm, &said);
@@ -69,11 +70,11 @@ impl Judge {
 
     fn look_at(&mut self, swarm: &Swarm, host: usize) {
         let Some(swim) = &swarm.hosts[host].swim else { return };
-        let (now, me, life) = (swarm.now, swim.me(), swarm.hosts[host].life);
+        let (me, life) = (swim.me(), swarm.hosts[host].life);
         let own = self.own.entry(me.name.clone()).or_default();
         *own = (*own).max((me.generation, me.incarnation));
         if swim.local_health() > 8 {
-            self.breaks(now, format!("G17: health {}", swim.local_health()));
+            self.breaks("G17", format!("health {}", swim.local_health()));
         }
         let before = self.beliefs.remove(&host).filter(|(known, _)| *known == life);
         let before = before.map(|(_, beliefs)| beliefs).unwrap_or_default();
@@ -84,17 +85,17 @@ impl Judge {
             let name = &seen.record.name;
             let before = before.get(name).filter(|b| b.state != State::Left || !self.forgets);
             if let Some(before) = before.filter(|before| goes_back(before, &belief)) {
-                let what = format!("G1: {} believed {before:?} of {name}", me.name);
-                self.breaks(now, format!("{what}, and now {belief:?}"));
+                let what = format!("{} believed {before:?} of {name}", me.name);
+                self.breaks("G1", format!("{what}, and now {belief:?}"));
             }
             if self.own.get(name).is_none_or(|own| *own < version) {
-                self.breaks(now, format!("G2: {} knows {name} in {version:?}", me.name));
+                self.breaks("G2", format!("{} knows {name} in {version:?}", me.name));
             }
             beliefs.insert(name.clone(), belief);
         }
         for (name, before) in before.iter().filter(|(name, _)| !beliefs.contains_key(*name)) {
             if before.state.is_living() {
-                self.breaks(now, format!("G1: {} has forgotten {name}", me.name));
+                self.breaks("G1", format!("{} has forgotten {name}", me.name));
             }
         }
         self.beliefs.insert(host, (life, beliefs));
@@ -108,7 +109,7 @@ impl Judge {
                     swarm.hosts[subject].is_running() && self.is_calm(said.at, subject)
                 });
                 if lives && self.is_calm(said.at, said.by) {
-                    self.breaks(said.at, format!("G3: {} takes {name} for dead", said.by));
+                    self.breaks("G3", format!("{} takes {name} for dead", said.by));
                 }
             }
             Told::Heard(bytes) => {
@@ -116,7 +117,10 @@ impl Judge {
                 let times = self.heard.entry(key).or_default();
                 *times += 1;
                 if *times > 1 {
-                    self.breaks(said.at, format!("{} has heard {bytes:?} again", said.by));
+                    self.breaks(
+                        "a broadcast arrives once",
+                        format!("{} has received {bytes:?} again", said.by),
+                    );
                 }
             }
             Told::Event(_) | Told::Gone | Told::Answered(..) => {}

@@ -6,7 +6,8 @@ use crate::gossip::host::Power;
 use crate::gossip::judge::Judge;
 use crate::gossip::swarm::{Swarm, Told};
 use base::{Rng, Time};
-use sim_kit::{Ran, strikes};
+use sim_kit::strikes;
+use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 use swim::{Config, Event, Input, Record, State, Swim};
@@ -19,18 +20,8 @@ const AGREEMENT: Duration = Duration::from_secs(60);
 /// How long the cluster must be quiet.
 const QUIET: Duration = Duration::from_secs(20);
 
-/// The report of one seed.
-#[derive(Clone, Debug)]
-pub struct Report {
-    /// The seed.
-    pub seed: u64,
-    /// A hash of all datagrams.
-    pub hash: u64,
-    /// What did not hold.
-    pub breach: Option<String>,
-    /// What the run has reached.
-    pub reached: Reached,
-}
+/// The result of one seed.
+pub type Report = sim_kit::Report<Reached>;
 
 /// Sums over runs: they show that what is rare does happen.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -47,48 +38,40 @@ pub struct Reached {
     pub datagrams: u64,
 }
 
-impl Ran for Report {
-    type Sum = Reached;
-
-    fn seed(&self) -> u64 {
-        self.seed
-    }
-
-    fn hash(&self) -> u64 {
-        self.hash
-    }
-
-    fn has_failed(&self) -> bool {
-        self.breach.is_some()
-    }
-
-    fn add_to(&self, sum: &mut Reached) {
-        sum.runs += 1;
-        sum.faults += self.reached.faults;
-        sum.events += self.reached.events;
-        sum.datagrams += self.reached.datagrams;
-        sum.agreement_ms = sum.agreement_ms.max(self.reached.agreement_ms);
-    }
-
-    fn differing(self) -> Report {
-        Report { breach: Some("two runs of this seed differ".to_owned()), ..self }
+impl sim_kit::Counts for Reached {
+    fn add(&mut self, other: &Reached) {
+        sim_kit::add_fields!(self, other: runs faults events datagrams);
+        self.agreement_ms = self.agreement_ms.max(other.agreement_ms);
     }
 }
 
-/// Runs a seed. `tell` gets a line for each fault, and for each change that a member notices.
-pub fn run_seed(seed: u64, tell: &mut dyn FnMut(Time, String)) -> Report {
-    let mut run = Run::new(seed);
-    run.chaos(tell);
-    run.heal(tell);
+impl fmt::Display for Reached {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Reached { faults, events, agreement_ms, datagrams, .. } = self;
+        write!(f, "faults {faults}, membership events {events}, datagrams {datagrams}, ")?;
+        write!(f, "slowest convergence {agreement_ms} ms")
+    }
+}
+
+/// Performs a run.
+#[must_use]
+pub fn simulate(mut input: sim_kit::Run) -> Report {
+    let mut run = Run::new(input.seed);
+    input.parameters = format!("{} members", run.swarm.hosts.len());
+    input.trace.name = |host| format!("m{host}");
+    run.swarm.trace = std::mem::take(&mut input.trace);
+    run.chaos(&mut input);
+    run.heal();
     if run.judge.breach.is_none() {
-        run.agree(tell);
+        run.agree();
     }
     if run.judge.breach.is_none() {
-        run.quiet(tell);
+        run.quiet();
     }
-    let Run { swarm, judge, mut reached, .. } = run;
-    reached.datagrams = swarm.traffic.datagrams;
-    Report { seed, hash: swarm.hash, breach: judge.breach, reached }
+    let Run { swarm, judge, reached, .. } = run;
+    input.trace = swarm.trace;
+    let reached = Reached { runs: 1, datagrams: swarm.traffic.datagrams, ..reached };
+    input.report(swarm.now, swarm.hash, judge.breach, reached)
 }
 
 struct Run {
@@ -119,53 +102,53 @@ impl Run {
         Run { rng, swarm, judge, mends, reached: Reached::default(), unrest: 0 }
     }
 
-    fn chaos(&mut self, tell: &mut dyn FnMut(Time, String)) {
+    fn chaos(&mut self, input: &mut sim_kit::Run) {
         let (unit, duration) = (Duration::from_secs(1), CHAOS.as_nanos() as u64);
-        for strike_at in strikes::draw(&mut self.rng, &FAULTS, unit.as_nanos() as u64, duration) {
-            self.pass(Time::from_millis(1_000) + Duration::from_nanos(strike_at.at.0), tell);
-            tell(self.swarm.now, format!("fault: {:?}", strike_at.fault));
+        let mut plan = strikes::draw(&mut self.rng, &FAULTS, unit.as_nanos() as u64, duration);
+        input.select(&mut plan);
+        for strike_at in plan {
+            self.pass(Time::from_millis(1_000) + Duration::from_nanos(strike_at.at.0));
             self.reached.faults += 1;
             let (fault, seed) = (strike_at.fault, strike_at.seed);
             self.mends.extend(strike(&mut self.swarm, &mut self.judge, fault, seed));
         }
-        self.pass(self.swarm.now + Duration::from_secs(1), tell);
+        self.pass(self.swarm.now + Duration::from_secs(1));
     }
 
     /// Lets time pass until then, ends faults that are over, and looks at all members that do
     /// something.
-    fn pass(&mut self, until: Time, tell: &mut dyn FnMut(Time, String)) {
+    fn pass(&mut self, until: Time) {
         loop {
             let first = (0..self.mends.len()).min_by_key(|at| self.mends[*at].0);
             let first = first.filter(|at| self.mends[*at].0 <= until);
             let next = first.map_or(until, |at| self.mends[at].0.max(self.swarm.now));
             while self.judge.breach.is_none() && self.swarm.step(next) {
-                self.look(tell);
+                self.look();
             }
             if self.judge.breach.is_some() {
                 return;
             }
             let Some(first) = first else { return };
             let (_, over) = self.mends.swap_remove(first);
-            tell(self.swarm.now, format!("{over:?}"));
+            self.swarm.trace.detail(self.swarm.now, || format!("{over:?}"));
             self.mends.extend(mend(&mut self.swarm, &mut self.judge, over));
-            self.look(tell);
+            self.look();
         }
     }
 
-    fn look(&mut self, tell: &mut dyn FnMut(Time, String)) {
+    fn look(&mut self) {
         for said in &self.swarm.said {
             let is_event = matches!(said.what, Told::Event(_));
             self.reached.events += u64::from(is_event);
             // The dead count as having left after some time.
             self.unrest += u64::from(is_event && !matches!(said.what, Told::Event(Event::Left(_))));
-            tell(said.at, format!("m{}: {:?}", said.by, said.what));
         }
         self.judge.look(&mut self.swarm);
     }
 
     /// Ends all faults. Some hosts stay off.
-    fn heal(&mut self, tell: &mut dyn FnMut(Time, String)) {
-        tell(self.swarm.now, "all is mended".to_owned());
+    fn heal(&mut self) {
+        self.swarm.trace.detail(self.swarm.now, || "all faults end".to_owned());
         for (_, over) in std::mem::take(&mut self.mends) {
             let stays = match &over {
                 Mend::Start(host, _) => !SEEDS.contains(host) && self.rng.one_in(2),
@@ -179,28 +162,27 @@ impl Run {
         for seed in SEEDS {
             mend(&mut self.swarm, &mut self.judge, Mend::Start(seed, false));
         }
-        self.swarm.net = crate::gossip::net::Net::default();
+        self.swarm.net = sim_kit::packets::PacketNet::default();
         // What stalls goes on by itself, after 30 s at the latest.
         let stalls = self.swarm.hosts.iter().filter_map(|host| {
             let Power::Stalled(until) = host.power else { return None };
             Some(until)
         });
         let until = stalls.max();
-        self.pass(until.unwrap_or_default().max(self.swarm.now), tell);
+        self.pass(until.unwrap_or_default().max(self.swarm.now));
     }
 
     /// G4 and G5: all members must know who lives.
-    fn agree(&mut self, tell: &mut dyn FnMut(Time, String)) {
+    fn agree(&mut self) {
         let since = self.swarm.now;
         while let Some(difference) = self.difference() {
             if self.swarm.now.since(since) > AGREEMENT {
-                let breach = format!("G5: {difference}");
-                self.judge.breach.get_or_insert(breach);
+                self.judge.breaks("G5", difference);
             }
             if self.judge.breach.is_some() {
                 return;
             }
-            self.pass(self.swarm.now + Duration::from_millis(100), tell);
+            self.pass(self.swarm.now + Duration::from_millis(100));
         }
         self.reached.agreement_ms = self.swarm.now.since(since).as_millis() as u64;
     }
@@ -239,27 +221,27 @@ impl Run {
 
     /// Without faults nobody is suspected, pings are all that is sent, and a rumour reaches each
     /// member once.
-    fn quiet(&mut self, tell: &mut dyn FnMut(Time, String)) {
-        self.pass(self.swarm.now + Duration::from_secs(5), tell);
+    fn quiet(&mut self) {
+        self.pass(self.swarm.now + Duration::from_secs(5));
         let (unrest, traffic) = (self.unrest, self.swarm.traffic);
-        self.pass(self.swarm.now + QUIET, tell);
+        self.pass(self.swarm.now + QUIET);
         let members = self.swarm.running().count();
         let datagrams = self.swarm.traffic.datagrams - traffic.datagrams;
         let bytes = self.swarm.traffic.bytes - traffic.bytes;
         // Four pings and their answers in 750 ms, and a dead member is tried now and then.
         let datagrams_max = members as u64 * (QUIET.as_millis() as u64 * 8 / 750 + 20);
         if unrest != self.unrest {
-            self.judge.breach.get_or_insert("G3: something happens without a reason".to_owned());
+            self.judge.breaks("G3", "a membership event without a fault".to_owned());
         }
         if datagrams > datagrams_max || bytes > datagrams * 40 {
-            let breach = format!("G6: {datagrams} datagrams of {bytes} bytes while it is quiet");
-            self.judge.breach.get_or_insert(breach);
+            let breach = format!("{datagrams} datagrams of {bytes} bytes while it is quiet");
+            self.judge.breaks("G6", breach);
         }
         let one = SEEDS[0];
         self.swarm.give(one, Input::Spread { subject: 9, bytes: "last".into() });
-        self.pass(self.swarm.now + Duration::from_secs(2), tell);
+        self.pass(self.swarm.now + Duration::from_secs(2));
         if self.judge.heard(b"last") != members - 1 {
-            self.judge.breach.get_or_insert("a rumour is lost".to_owned());
+            self.judge.breaks("a broadcast arrives once", "a member missed it".to_owned());
         }
     }
 }

@@ -3,12 +3,12 @@
 //! It gives each member its inputs, and performs its outputs. Whoever watches the members gets what
 //! they say to their hosts, as [`Said`].
 
-use crate::gossip::events::Events;
 use crate::gossip::host::{Host, Power, address, host_at};
-use crate::gossip::net::Net;
 use base::{Machine, Rng, Time};
 use bytes::Bytes;
 use sim_kit::hash::{hash_bytes, mix};
+use sim_kit::packets::PacketNet;
+use sim_kit::{Command, Queue, Simulation, Trace};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,7 +22,7 @@ pub struct Swarm {
     /// The hosts. Their places here are their addresses.
     pub hosts: Vec<Host>,
     /// The network.
-    pub net: Net,
+    pub net: PacketNet,
     /// How members behave that start from now on.
     pub config: Config,
     /// The only source of randomness.
@@ -35,7 +35,8 @@ pub struct Swarm {
     pub hash: u64,
     /// Which members have had an input since this was last emptied, if anybody wants to know.
     pub touched: Option<Vec<usize>>,
-    events: Events<Happens>,
+    pub(super) trace: Trace,
+    pub(super) events: Queue<Happens>,
     connections: BTreeMap<u64, Connection>,
     last_connection: u64,
 }
@@ -80,7 +81,8 @@ pub struct Traffic {
 }
 
 #[derive(Debug)]
-enum Happens {
+pub(super) enum Happens {
+    Command(Command),
     /// A member may be due.
     Wakes(usize),
     /// A stalled process goes on.
@@ -109,14 +111,15 @@ impl Swarm {
         Swarm {
             now: Time::from_millis(1_000),
             hosts: names.into_iter().map(Host::new).collect(),
-            net: Net::default(),
+            net: PacketNet::default(),
             config,
             rng: Rng::new(seed),
             said: Vec::new(),
             traffic: Traffic::default(),
             hash: seed,
             touched: None,
-            events: Events::default(),
+            trace: Trace::default(),
+            events: Queue::default(),
             connections: BTreeMap::new(),
             last_connection: 0,
         }
@@ -144,6 +147,7 @@ impl Swarm {
 
     /// Starts the member of a host. `seeds` are hosts.
     pub fn start(&mut self, host: usize, seeds: &[usize]) {
+        self.trace.record(self.now, || sim_kit::Event::Started { member: host });
         let rng = self.rng.fork();
         self.hosts[host].start(self.now, host, self.config.clone(), rng);
         self.give(host, Input::Join(seeds.iter().copied().map(address).collect()));
@@ -151,6 +155,7 @@ impl Swarm {
 
     /// Ends a process, or the whole host.
     pub fn stop(&mut self, host: usize, power: Power) {
+        self.trace.record(self.now, || sim_kit::Event::Stopped { member: host });
         self.hosts[host].stop(power);
     }
 
@@ -159,7 +164,7 @@ impl Swarm {
         if self.hosts[host].is_running() {
             let until = self.now + time;
             self.hosts[host].power = Power::Stalled(until);
-            self.events.plan(until, Happens::Resumes(host, self.hosts[host].life));
+            self.events.push(until, Happens::Resumes(host, self.hosts[host].life));
         }
     }
 
@@ -177,7 +182,7 @@ impl Swarm {
     /// The number of events so far.
     #[must_use]
     pub fn events(&self) -> u64 {
-        self.events.count()
+        self.events.added()
     }
 
     /// Lets this much time pass.
@@ -189,15 +194,22 @@ impl Swarm {
     /// Does what happens next, unless that is after `until`: then that is the time, and it returns
     /// false.
     pub fn step(&mut self, until: Time) -> bool {
-        let Some((at, event)) = self.events.next(until) else {
+        let number = self.events.iter().next().map_or(0, |(_, number, _)| number);
+        let Some((at, event)) = self.events.pop(until) else {
             self.now = until;
             return false;
         };
         self.now = at;
         match event {
+            Happens::Command(command) => drop(self.apply(command)),
             Happens::Wakes(host) => self.wake(host),
             Happens::Resumes(host, life) => self.resume(host, life),
-            Happens::Arrives(host, life, input) => self.arrive(host, life, input),
+            Happens::Arrives(host, life, input) => {
+                if let Input::Datagram { .. } = input {
+                    self.trace.record(at, || sim_kit::Event::Delivered { id: number });
+                }
+                self.arrive(host, life, input);
+            }
             Happens::Dialled(id) => self.dialled(id),
             Happens::Asked(id) => self.asked(id),
             Happens::Fails(id, silence) => self.fail(id, silence),
@@ -261,13 +273,13 @@ impl Swarm {
         self.plan_wake(host);
     }
 
-    fn plan_wake(&mut self, host: usize) {
+    pub(super) fn plan_wake(&mut self, host: usize) {
         let it = &mut self.hosts[host];
         let Some(due) = it.swim.as_ref().and_then(Machine::deadline) else { return };
         let at = it.clock.world(due).max(self.now);
         if it.is_running() && it.wakes_at.is_none_or(|planned| planned > at) {
             it.wakes_at = Some(at);
-            self.events.plan(at, Happens::Wakes(host));
+            self.events.push(at, Happens::Wakes(host));
         }
     }
 
@@ -284,12 +296,13 @@ impl Swarm {
             Output::Answered { call, answer } => self.say(by, Told::Answered(call, answer)),
             Output::Gone => {
                 self.say(by, Told::Gone);
-                self.hosts[by].stop(Power::NoProcess);
+                self.stop(by, Power::NoProcess);
             }
         }
     }
 
     fn say(&mut self, by: usize, what: Told) {
+        self.trace.detail(self.now, || format!("{}: {what:?}", self.hosts[by].name));
         self.said.push(Said { at: self.now, by, what });
     }
 
@@ -302,7 +315,8 @@ impl Swarm {
         for delay in self.net.datagram(from, to, &mut self.rng) {
             let input = Input::Datagram { from: address(from), bytes: bytes.clone() };
             let life = self.hosts[to].life;
-            self.events.plan(self.now + delay, Happens::Arrives(to, life, input));
+            let id = self.events.push(self.now + delay, Happens::Arrives(to, life, input));
+            self.trace.record(self.now, || sim_kit::Event::Sent { id, from, to });
         }
     }
 
@@ -311,11 +325,11 @@ impl Swarm {
         self.traffic.connection_bytes += call.bytes.len() as u64;
         self.last_connection += 1;
         let id = self.last_connection;
-        self.events.plan(self.now + call.within, Happens::Fails(id, None));
+        self.events.push(self.now + call.within, Happens::Fails(id, None));
         let to = host_at(call.to).filter(|to| *to < self.hosts.len());
         if to.is_some_and(|to| self.connects(by, to)) {
             let takes = self.net.packet(true, &mut self.rng);
-            self.events.plan(self.now + takes, Happens::Dialled(id));
+            self.events.push(self.now + takes, Happens::Dialled(id));
         }
         let asker = (by, self.hosts[by].life);
         self.connections.insert(id, Connection { asker, call, is_open: false });
@@ -332,12 +346,12 @@ impl Swarm {
         match self.hosts[to].power {
             Power::Off => {}
             Power::NoProcess => {
-                self.events.plan(self.now + back, Happens::Fails(id, Some(Silence::Refused)));
+                self.events.push(self.now + back, Happens::Fails(id, Some(Silence::Refused)));
             }
             Power::Running | Power::Stalled(_) => {
                 connection.is_open = true;
                 let takes = back + self.net.packet(false, &mut self.rng);
-                self.events.plan(self.now + takes, Happens::Asked(id));
+                self.events.push(self.now + takes, Happens::Asked(id));
             }
         }
     }
@@ -358,7 +372,7 @@ impl Swarm {
         let takes = self.net.packet(false, &mut self.rng);
         let (host, life) = connection.asker;
         let input = Input::Answered { call: connection.call.id, answer: Ok(bytes) };
-        self.events.plan(self.now + takes, Happens::Arrives(host, life, input));
+        self.events.push(self.now + takes, Happens::Arrives(host, life, input));
     }
 
     fn fail(&mut self, id: u64, silence: Option<Silence>) {

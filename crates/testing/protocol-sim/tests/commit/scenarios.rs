@@ -155,7 +155,7 @@ fn divides(protocol: Protocol, mut strike: impl FnMut(&mut World)) -> usize {
         world.run(LONG);
         assert!(world.is_over(), "{protocol:?}, {steps}: somebody is in doubt");
         if let Some(breach) = &world.breach {
-            assert!(breach.starts_with("AC1"), "{protocol:?}, {steps}: {breach}");
+            assert!(breach.rule == "AC1", "{protocol:?}, {steps}: {breach}");
             divided += 1;
         }
     }

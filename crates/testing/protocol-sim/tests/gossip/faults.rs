@@ -103,7 +103,7 @@ fn s16_one_deaf_line_raises_no_suspicion() {
 fn s17_a_member_that_only_connections_reach_lives() {
     let mut swarm = settled(10);
     for other in 1..10 {
-        swarm.net.deaf.extend([(0, other), (other, 0)]);
+        swarm.net.datagrams_blocked.extend([(0, other), (other, 0)]);
     }
     swarm.run(ms(30_000));
     assert_eq!((deaths(&swarm), living(&swarm)), (0, (10, 10)));

@@ -1,5 +1,6 @@
 //! One direction of a connection.
 
+use crate::Event;
 use base::{Rng, Time};
 use bytes::Bytes;
 use std::collections::VecDeque;
@@ -13,10 +14,20 @@ pub enum Packet {
     End(&'static str),
 }
 
+/// A packet in a pipe.
+#[derive(Clone, Debug)]
+pub(super) struct Queued {
+    pub(super) at: Time,
+    pub(super) id: u64,
+    pub(super) packet: Packet,
+    /// Whether the beginning of the message has been read already.
+    pub(super) is_rest: bool,
+}
+
 /// What one side has sent and the other has not read, oldest first.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Pipe {
-    queue: VecDeque<(Time, Packet)>,
+    queue: VecDeque<Queued>,
     /// Whether an event is planned for the arrival of the oldest packet.
     pub(super) flowing: bool,
     /// When the latest packet arrives. Nothing that is sent after it may arrive earlier.
@@ -31,44 +42,55 @@ impl Pipe {
 
     /// Adds a packet that would arrive at `at`. Returns the time for which the caller must plan an
     /// event, if none is planned.
-    pub(super) fn push(&mut self, at: Time, packet: Packet) -> Option<Time> {
+    pub(super) fn push(&mut self, at: Time, id: u64, packet: Packet) -> Option<Time> {
         let at = self.last.max(at);
         self.last = at;
-        self.queue.push_back((at, packet));
+        self.queue.push_back(Queued { at, id, packet, is_rest: false });
         (!std::mem::replace(&mut self.flowing, true)).then_some(at)
     }
 
     /// Returns the time for which the caller must plan an event, if a packet is left and no event
     /// is planned.
     pub(super) fn flow_again(&mut self) -> Option<Time> {
-        let (at, _) = self.queue.front().filter(|_| !self.flowing)?;
+        let at = self.queue.front().filter(|_| !self.flowing)?.at;
         self.flowing = true;
-        Some(*at)
+        Some(at)
     }
 
     /// Takes everything that has arrived by `now` as one packet, or only a part of it if `cut` is
     /// set.
-    pub(super) fn take(&mut self, now: Time, cut: bool, rng: &mut Rng) -> Option<Packet> {
-        let (_, first) = self.queue.pop_front()?;
-        let Packet::Bytes(mut bytes) = first else { return Some(first) };
-        let mut together: Vec<u8> = Vec::new();
-        while let Some((at, Packet::Bytes(more))) = self.queue.front() {
-            if *at > now {
-                break;
-            }
-            if together.is_empty() {
-                together.extend_from_slice(&bytes);
-            }
-            together.extend_from_slice(more);
-            self.queue.pop_front();
+    pub(super) fn take(
+        &mut self,
+        now: Time,
+        cut: bool,
+        rng: &mut Rng,
+        log: &mut Vec<Event>,
+    ) -> Option<Packet> {
+        if let Packet::End(_) = self.queue.front()?.packet {
+            return self.queue.pop_front().map(|queued| queued.packet);
         }
-        if !together.is_empty() {
-            bytes = Bytes::from(together);
+        let sizes = self.queue.iter().enumerate().map_while(|(nth, queued)| match &queued.packet {
+            Packet::Bytes(bytes) => (nth == 0 || queued.at <= now).then_some(bytes.len()),
+            Packet::End(_) => None,
+        });
+        let (count, size) = sizes.fold((0, 0), |(count, size), len| (count + 1, size + len));
+        let wanted = if cut && size > 1 { rng.between(1, size as u64 - 1) as usize } else { size };
+        let mut read = Vec::with_capacity(wanted);
+        for queued in self.queue.iter_mut().take(count) {
+            let Packet::Bytes(bytes) = &mut queued.packet else { break };
+            let part = bytes.split_to(bytes.len().min(wanted - read.len()));
+            read.extend_from_slice(&part);
+            (queued.at, queued.is_rest) = (now, queued.is_rest || !part.is_empty());
         }
-        if cut && bytes.len() > 1 {
-            let rest = bytes.split_off(rng.between(1, bytes.len() as u64 - 1) as usize);
-            self.queue.push_front((now, Packet::Bytes(rest)));
+        let is_read =
+            |queued: &mut Queued| matches!(&queued.packet, Packet::Bytes(rest) if rest.is_empty());
+        for _ in 0..count {
+            log.extend(self.queue.pop_front_if(is_read).map(|it| Event::Delivered { id: it.id }));
         }
-        Some(Packet::Bytes(bytes))
+        Some(Packet::Bytes(read.into()))
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = &Queued> {
+        self.queue.iter()
     }
 }

@@ -2,7 +2,8 @@
 //! them. A datagram may also reach a later process than the one that it was meant for.
 
 use super::{Event, Net, News, What};
-use base::Rng;
+use crate::InFlight;
+use base::{Rng, Time};
 use broadcast::{Addresses, Channel, LinkId};
 use bytes::Bytes;
 use std::collections::BTreeMap;
@@ -37,7 +38,7 @@ pub(super) struct Udp {
 #[derive(Clone, Debug)]
 enum Flying {
     Up(LinkId, Channel),
-    Datagram(Bytes),
+    Datagram(InFlight),
 }
 
 impl Udp {
@@ -45,7 +46,15 @@ impl Udp {
         self.flying.get(&number).map(|(member, _)| *member)
     }
 
-    pub(super) fn arrive(&mut self, number: u64) -> Option<News> {
+    pub(super) fn in_flight(&self) -> Vec<InFlight> {
+        let datagram = |(_, flying): &(usize, Flying)| match flying {
+            Flying::Datagram(datagram) => Some(datagram.clone()),
+            Flying::Up(..) => None,
+        };
+        self.flying.values().filter_map(datagram).collect()
+    }
+
+    pub(super) fn arrive(&mut self, number: u64, log: &mut Vec<crate::Event>) -> Option<News> {
         let (member, flying) = self.flying.remove(&number)?;
         let (inlet, _) = self.inlets.get(&member)?;
         match flying {
@@ -55,7 +64,8 @@ impl Udp {
                 let is_open = accepted || self.outlets.contains_key(&(member, link));
                 is_open.then_some(News { member, link, what })
             }
-            Flying::Datagram(bytes) => {
+            Flying::Datagram(InFlight { id, bytes, .. }) => {
+                log.push(crate::Event::Delivered { id });
                 Some(News { member, link: *inlet, what: What::Received(bytes) })
             }
         }
@@ -83,7 +93,13 @@ impl Net {
         self.fly(self.manners.latency, from.0, Flying::Up(from.1, channel));
     }
 
-    pub(super) fn send_udp(&mut self, (from, link): (usize, LinkId), bytes: &Bytes, rng: &mut Rng) {
+    pub(super) fn send_udp(
+        &mut self,
+        now: Time,
+        (from, link): (usize, LinkId),
+        bytes: &Bytes,
+        rng: &mut Rng,
+    ) {
         let Some(address) = self.udp.outlets.get(&(from, link)).map(|to| &to[0]) else { return };
         let hearing = self.udp.inlets.iter().filter(|(to, (_, addresses))| {
             **to != from && (address == GROUP || addresses.contains(address))
@@ -97,7 +113,10 @@ impl Net {
                 let times = if rng.below(1000) < late { rng.between(2, 100) } else { 1 };
                 let delay = self.latency(from, to, rng) * times as u32;
                 self.datagrams += 1;
-                self.fly(delay, to, Flying::Datagram(bytes.clone()));
+                let (id, arrives) = (self.sent(from, to), now + delay);
+                let (bytes, summary) = (bytes.clone(), String::new());
+                let datagram = InFlight { id, from, to, arrives, bytes, summary };
+                self.fly(delay, to, Flying::Datagram(datagram));
             }
         }
     }

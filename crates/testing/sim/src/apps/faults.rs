@@ -4,9 +4,8 @@
 use super::UNEVEN_MAX;
 use super::process::Lost;
 use crate::events::{Event, World};
-use crate::options::Fault;
+use sim_kit::Fault;
 use sim_kit::clock::UNIT;
-use sim_kit::partition::Cut;
 use std::time::Duration;
 
 impl World {
@@ -32,8 +31,8 @@ impl World {
                 self.plan_wake(app);
             }
             Fault::LostRequest => self.apps[app].loses = Some(Lost::Request),
-            Fault::LostAnswer => self.apps[app].loses = Some(Lost::Answer),
-            Fault::LinkLoss => {
+            Fault::LostResponse => self.apps[app].loses = Some(Lost::Answer),
+            Fault::ClientDisconnect => {
                 let deaf = self.rng.one_in(2);
                 let link = self.apps[app].socket.as_ref().map(|socket| socket.link);
                 let Some(link) = link else { return Some(false) };
@@ -49,16 +48,16 @@ impl World {
                 link.held_until = until;
                 link.walled_until = if both { until } else { link.walled_until };
             }
-            Fault::LonelyServer => {
+            Fault::IsolateClientsServer => {
                 let link = self.apps[app].socket.as_ref().map(|socket| socket.link);
                 let Some(link) = link.and_then(|link| self.links.get(&link)) else {
                     return Some(false);
                 };
                 let (member, patience) = (link.member, self.options.manners().patience);
                 let hold = self.between(patience, patience * 3);
-                self.cut(Cut::Isolate, member, hold);
+                self.inject_common(Fault::Isolate, member, hold);
             }
-            Fault::Meddling => {
+            Fault::ForeignDelete => {
                 let meddled = self.tell(app, |program, desk| {
                     program.meddle(app, desk);
                     Ok(())

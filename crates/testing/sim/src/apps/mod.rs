@@ -11,11 +11,12 @@ pub(crate) use moves::Deed;
 pub(crate) use process::Process;
 
 use crate::events::World;
-use crate::options::{Fault, Options};
+use crate::options::Options;
 use crate::programs;
 use base::Rng;
 use broadcast::EngineKind;
 use keeper::LocalSessions;
+use sim_kit::Fault;
 use sim_kit::clock::UNIT;
 use sim_kit::strikes;
 use std::time::Duration;
@@ -50,8 +51,13 @@ impl Options {
         if let Some(ensemble) = &mut options.ensemble {
             let unit = ensemble.limits.sync_time().as_nanos() as u64;
             // These come more often than those of members, which hit few clients at a time.
-            ensemble.strikes.extend(strikes::draw(rng, &Fault::OF_APPS, unit / 3, duration));
-            let is_even = |fault| !matches!(fault, Fault::ClockRate | Fault::TimeJump);
+            ensemble.strikes.extend(strikes::draw(
+                rng,
+                &crate::faults::RECIPES,
+                unit / 3,
+                duration,
+            ));
+            let is_even = |fault| !matches!(fault, Fault::ClockRate | Fault::ClockJump);
             ensemble.strikes.retain(|strike| !even_clocks || is_even(strike.fault));
             ensemble.strikes.sort_by_key(|strike| strike.at);
             if ensemble.local_sessions == LocalSessions::Fixed {

@@ -186,11 +186,8 @@ impl Simulation {
 
     fn step(&self, prefix: &str, seeds: Range<u64>) -> Step {
         let range = format!("--from {} --seeds {}", seeds.start, seeds.end - seeds.start);
-        let command = match self.command {
-            SWARM => Binary::Test.path().with_file_name(SWARM).display().to_string(),
-            words => format!("\"$QUORATE_BIN\" sim {words}"),
-        };
-        step(format!("{prefix}{}", self.name), format!("{command} {range}")).on(Binary::Test)
+        let line = format!("\"$QUORATE_BIN\" sim {} {range}", self.command);
+        step(format!("{prefix}{}", self.name), line).on(Binary::Test)
     }
 }
 
@@ -208,11 +205,8 @@ const SIMULATIONS: [Simulation; 14] = [
     Simulation { name: "engines-raft", command: "engines --engine raft", seeds: 600 },
     Simulation { name: "engines-paxos", command: "engines --engine paxos", seeds: 400 },
     Simulation { name: "engines-totem", command: "engines --engine totem", seeds: 400 },
-    Simulation { name: "gossip", command: SWARM, seeds: 1300 },
+    Simulation { name: "gossip", command: "gossip", seeds: 1300 },
 ];
-
-/// The gossip simulator, which is a program of its own.
-const SWARM: &str = "swarm";
 
 fn clients() -> impl Iterator<Item = Step> {
     let python = |venv| format!("\"${{QUORATE_CACHE:-$HOME/.cache/quorate}}/{venv}/bin/python\"");

@@ -174,8 +174,8 @@ fn host_into<E: Hash>(host: &Host<E>, mixer: &mut Mixer) {
 fn disk_into(disk: &Disk, mixer: &mut Mixer) {
     image_into(&disk.durable, mixer);
     mixer.chain(disk.live.tip().1);
-    mixer.debug(&disk.pending);
-    (disk.syncing, disk.upto, disk.appended).hash(mixer);
+    mixer.debug(disk.writes.pending());
+    (disk.syncing, disk.writes.durable(), disk.writes.appended()).hash(mixer);
 }
 
 fn image_into(image: &Image, mixer: &mut Mixer) {

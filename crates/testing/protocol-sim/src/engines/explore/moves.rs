@@ -115,7 +115,7 @@ impl<S: Subject> Small<S> {
                 moves.push(Move::Propose { member });
             }
             if self.left.crashes > 0 {
-                let pending = node.host.disk.pending.len();
+                let pending = node.host.disk.writes.pending().len();
                 moves.extend((0..=pending).map(|kept| Move::Crash { member, kept }));
             }
         }
@@ -141,7 +141,9 @@ impl<S: Subject> Small<S> {
             up.iter().all(|node| {
                 let follows = node.host.view == Some(View::Replica { primary: leader });
                 let agrees = node.host.state.chain == frontier;
-                agrees && node.host.disk.pending.is_empty() && (follows || node.host.node == leader)
+                agrees
+                    && node.host.disk.writes.pending().is_empty()
+                    && (follows || node.host.node == leader)
             })
         })
     }

@@ -208,7 +208,8 @@ where
         act: impl FnOnce(&mut Host<S::Engine>, Time, &mut Scene<'_, S>) -> Step,
     ) -> Step {
         let logs: Vec<_> = self.nodes.iter().map(|node| node.host.disk.live.tip().1).collect();
-        let (mut effects, mut notices, mut lines) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut effects, mut notices) = (Vec::new(), Vec::new());
+        let mut trace = sim_kit::Trace::last(if self.lines.is_some() { usize::MAX } else { 0 });
         let node = Arc::make_mut(&mut self.nodes[index]);
         let mut scene = Scene {
             subject,
@@ -217,11 +218,12 @@ where
             peers: &node.peers,
             logs: &logs,
             notices: &mut notices,
-            lines: self.lines.is_some().then_some(&mut lines),
+            trace: &mut trace,
+            now: self.now,
         };
         let done = act(&mut node.host, self.now, &mut scene);
         if let Some(all) = &mut self.lines {
-            all.extend(lines.iter().map(|line| format!("  {} {line}", index + 1)));
+            all.extend(trace.take_lines());
         }
         done?;
         self.perform_all(subject, index, effects)

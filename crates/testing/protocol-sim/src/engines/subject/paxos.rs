@@ -3,9 +3,8 @@
 use crate::engines::change::Members;
 use crate::engines::disk::Durable;
 use crate::engines::fallback::QuorumInForce;
-use crate::engines::options::Fault;
 use crate::engines::payload;
-use crate::engines::subject::raft::{configuration, named, usual_limits};
+use crate::engines::subject::raft::{configuration, draw_limits, named, usual_limits};
 use crate::engines::subject::{Changes, Claim, Observation, Registers, Setup, Subject};
 use base::{NodeId, Rng, Time, Zxid};
 use broadcast::{Channel, Output};
@@ -13,6 +12,7 @@ use bytes::Bytes;
 use paxos::{
     Ballot, CHOSEN, Config, Configuration, HISTORY, Lease, Limits, NODE, PEERS, Paxos, ROUND, Role,
 };
+use sim_kit::Fault;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -40,22 +40,7 @@ impl Subject for PaxosSubject {
     const VOTES_BY_SLOT: bool = true;
 
     fn draw(setup: &Setup, rng: &mut Rng) -> PaxosSubject {
-        let election_timeout = Duration::from_millis(*rng.pick(&[100, 400, 1000, 4000]));
-        let limits = Limits {
-            election_timeout,
-            heartbeat: election_timeout / *rng.pick(&[4, 10]),
-            connect_retry: election_timeout / 10,
-            opening: election_timeout * 4,
-            snapshot_patience: election_timeout * 10,
-            append_size_max: *rng.pick(&[1, 300, 1 << 20]),
-            inflight_max: *rng.pick(&[1, 3, 256]),
-            inflight_bytes_max: *rng.pick(&[100, 64 << 20]),
-            uncommitted_bytes_max: *rng.pick(&[300, 5000, usize::MAX]),
-            recent_entries: *rng.pick(&[1, 3, 20, 500]),
-            ..Limits::default()
-        };
-        // Simulated clocks run at half to double speed.
-        let lease = rng.one_in(4).then_some(Lease { drift_percent: 300 });
+        let (limits, lease) = draw_limits(rng);
         let accept = match rng.one_in(3) {
             true => rng.between(1, setup.voters.len() as u64) as u16,
             false => 0,

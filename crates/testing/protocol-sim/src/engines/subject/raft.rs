@@ -2,7 +2,6 @@
 
 use crate::engines::change::Members;
 use crate::engines::disk::Durable;
-use crate::engines::options::Fault;
 use crate::engines::payload;
 use crate::engines::subject::{Changes, Claim, Observation, Registers, Setup, Subject};
 use base::{NodeId, Rng, Time, Zxid};
@@ -12,6 +11,7 @@ use raft::{
     Config, Configuration, HISTORY, Lease, Limits, PEERS, Promise, Raft, Role, TERM, VOTE,
     VOTE_TERM,
 };
+use sim_kit::Fault;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -37,22 +37,7 @@ impl Subject for RaftSubject {
     const RANKED_BY_LOG: bool = true;
 
     fn draw(setup: &Setup, rng: &mut Rng) -> RaftSubject {
-        let election_timeout = Duration::from_millis(*rng.pick(&[100, 400, 1000, 4000]));
-        let limits = Limits {
-            election_timeout,
-            heartbeat: election_timeout / *rng.pick(&[4, 10]),
-            connect_retry: election_timeout / 10,
-            opening: election_timeout * 4,
-            snapshot_patience: election_timeout * 10,
-            append_size_max: *rng.pick(&[1, 300, 1 << 20]),
-            inflight_max: *rng.pick(&[1, 3, 256]),
-            inflight_bytes_max: *rng.pick(&[100, 64 << 20]),
-            uncommitted_bytes_max: *rng.pick(&[300, 5000, usize::MAX]),
-            recent_entries: *rng.pick(&[1, 3, 20, 500]),
-            ..Limits::default()
-        };
-        // Simulated clocks run at half to double speed.
-        let lease = rng.one_in(4).then_some(Lease { drift_percent: 300 });
+        let (limits, lease) = draw_limits(rng);
         RaftSubject {
             stores_identity: !rng.one_in(3),
             initial: configuration(setup),
@@ -223,4 +208,25 @@ pub(super) fn usual_limits() -> Limits {
         snapshot_patience: tick * 10,
         ..Limits::default()
     }
+}
+
+/// Draws the timeouts, sizes and lease that Raft and Paxos share.
+pub(super) fn draw_limits(rng: &mut Rng) -> (Limits, Option<Lease>) {
+    let election_timeout = Duration::from_millis(*rng.pick(&[100, 400, 1000, 4000]));
+    let limits = Limits {
+        election_timeout,
+        heartbeat: election_timeout / *rng.pick(&[4, 10]),
+        connect_retry: election_timeout / 10,
+        opening: election_timeout * 4,
+        snapshot_patience: election_timeout * 10,
+        append_size_max: *rng.pick(&[1, 300, 1 << 20]),
+        inflight_max: *rng.pick(&[1, 3, 256]),
+        inflight_bytes_max: *rng.pick(&[100, 64 << 20]),
+        uncommitted_bytes_max: *rng.pick(&[300, 5000, usize::MAX]),
+        recent_entries: *rng.pick(&[1, 3, 20, 500]),
+        ..Limits::default()
+    };
+    // Simulated clocks run at half to double speed.
+    let lease = rng.one_in(4).then_some(Lease { drift_percent: 300 });
+    (limits, lease)
 }

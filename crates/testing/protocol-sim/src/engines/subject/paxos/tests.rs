@@ -4,27 +4,19 @@ use super::PaxosSubject;
 use crate::engines::events::World;
 use crate::engines::options::Options;
 use crate::engines::subject::{Setup, Subject};
-use base::{NodeId, Rng};
+use base::Rng;
+use sim_kit::{Run, Simulation};
 use std::time::Duration;
 
 /// Three voters under load, without faults.
 fn options() -> Options {
-    let voters = (1..=3).map(NodeId).collect();
-    let setup = Setup { voters, observers: vec![], groups: vec![], spares: vec![], changes: false };
     Options {
-        setup,
         duration: Duration::from_secs(30),
-        strikes: Vec::new(),
         latency: Duration::from_millis(1),
         sync: Duration::from_millis(100),
-        cuts: 0,
-        think: Duration::from_millis(50),
         burst: 16,
         window: 100,
-        reads: 0,
-        checkpoint: Duration::ZERO,
-        kept: 1,
-        core_only: false,
+        ..Options::calm(Setup::voters(3), Duration::from_millis(50))
     }
 }
 
@@ -36,24 +28,25 @@ fn followers_get_the_time_to_work_off_a_backlog() {
     let mut subject = PaxosSubject { accept: 1, ..PaxosSubject::small(&options.setup) };
     (subject.limits.inflight_max, subject.limits.recent_entries) = (1, 100_000);
     let (bound, duration) = (subject.settles_within(), options.duration);
-    let report = World::new(subject, options, Rng::new(0), 0).run(0);
+    let report = World::new(subject, options, Rng::new(0), Run::new(0)).run();
     assert!(report.violation.is_none(), "{:?}", report.violation);
     assert!(report.counts.simulated > duration + bound * 2, "the backlog is too short");
 }
 
 #[test]
-fn an_ensemble_has_converged_only_when_the_preferred_voter_leads()
--> Result<(), crate::engines::Violation> {
+fn an_ensemble_has_converged_only_when_the_preferred_voter_leads() -> Result<(), sim_kit::Violation>
+{
     let options = Options { sync: Duration::from_millis(1), burst: 1, ..options() };
     let subject = PaxosSubject { has_priorities: true, ..PaxosSubject::small(&options.setup) };
-    let mut world = World::new(subject, options, Rng::new(0), 0);
+    let mut world = World::new(subject, options, Rng::new(0), Run::new(0));
+    world.begin();
     let (all, wait) = ([0, 1, 2], Duration::from_secs(5));
-    world.run_until(world.now + wait)?;
+    world.run_for(wait)?;
     assert_eq!(world.primary(), Some(0));
     assert!(!world.awaits_hand_over(&all));
 
     world.net.block(&[(0, 1), (1, 0), (0, 2), (2, 0)]);
-    world.run_until(world.now + wait)?;
+    world.run_for(wait)?;
     assert_eq!(world.primary(), Some(1));
     assert!(world.awaits_hand_over(&all));
     assert!(!world.awaits_hand_over(&[1, 2]), "the preferred voter is not in the core");

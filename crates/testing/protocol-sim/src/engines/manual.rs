@@ -1,0 +1,113 @@
+//! An ensemble of bare engines as a [`Simulation`], which a caller steps and injects faults into.
+
+use crate::engines::chaos::Mend;
+use crate::engines::events::{Event, World};
+use crate::engines::options::Options;
+use crate::engines::subject::{Observation, Setup, Subject};
+use base::{Rng, Time, Zxid};
+use broadcast::View;
+use sim_kit::{Command, Fault, InFlight, MemberState, Process, Run, Simulation, Trace, Violation};
+use std::time::Duration;
+
+/// What a member shows of its engine.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct EngineState {
+    /// Its role, once the engine has announced one.
+    pub view: Option<View>,
+    /// Its term or epoch and its commit position, if the engine runs and reports them.
+    pub observation: Option<Observation>,
+    /// The last entry in its log, whether synced or not.
+    pub logged: Zxid,
+    /// The last entry that it has applied.
+    pub applied: Zxid,
+}
+
+/// An ensemble with a server's default settings, and without load or faults of its own. The members
+/// start during the first steps. One that crashes stays down until [`Command::Start`].
+#[must_use]
+pub fn manual<S: Subject>(setup: Setup, seed: u64) -> impl Simulation<State = EngineState> {
+    let (subject, options) = (S::usual(&setup), Options::calm(setup, Duration::ZERO));
+    let mut world = World::new(subject, options, Rng::new(seed), Run::new(seed));
+    world.is_manual = true;
+    world.begin();
+    world
+}
+
+impl<S: Subject> Simulation for World<S> {
+    type State = EngineState;
+
+    fn now(&self) -> Time {
+        self.now
+    }
+
+    fn step(&mut self, until: Time) -> Result<bool, Violation> {
+        self.next_event(until)
+    }
+
+    fn size(&self) -> usize {
+        self.members.len()
+    }
+
+    fn member_state(&self, member: usize) -> MemberState<EngineState> {
+        let (host, is_paused) = (&self.members[member].host, self.members[member].paused);
+        let observation = host.engine.as_ref().and_then(|engine| self.subject.observe(engine));
+        let (logged, applied) = (host.disk.live.tip().0, host.state.last);
+        MemberState {
+            name: host.node.0.to_string(),
+            process: Process::of(host.engine.is_some(), is_paused),
+            state: EngineState { view: host.view, observation, logged, applied },
+        }
+    }
+
+    fn in_flight(&self) -> Vec<InFlight> {
+        self.net.in_flight(&|channel, frame| self.subject.show(channel, frame))
+    }
+
+    fn trace(&mut self) -> &mut Trace {
+        &mut self.run.trace
+    }
+
+    fn leader(&self) -> Option<usize> {
+        self.members.iter().position(|it| matches!(it.host.view, Some(View::Primary { .. })))
+    }
+
+    fn perform_command(&mut self, command: &Command) -> Result<bool, Violation> {
+        match *command {
+            Command::Block { .. } | Command::Unblock { .. } | Command::SlowLink { .. } => {
+                self.net.perform(self.now, command);
+                self.plan_net();
+            }
+            Command::ClockRate { member, rate, .. } => self.set_rate(member, rate),
+            Command::ClockJump { member, ahead } => {
+                self.members[member].clock.jump(self.now, ahead);
+                self.unwake(member);
+            }
+            Command::PowerLoss { member } => self.crash(member)?,
+            Command::Start { member } => self.start(member)?,
+            Command::Pause { member, lasts } => {
+                self.members[member].paused = self.members[member].host.engine.is_some();
+                self.schedule(lasts, Event::Resume { member });
+            }
+            Command::Request { member } => {
+                self.next_id += 1;
+                self.want(member, &[self.next_id - 1])?;
+            }
+            Command::Inject { .. } => return Ok(false),
+        }
+        Ok(true)
+    }
+
+    fn defer(&mut self, delay: Duration, command: Command) {
+        self.schedule(delay, Event::Mend(Mend::Command(command)));
+    }
+
+    fn inject_own(
+        &mut self,
+        fault: Fault,
+        member: usize,
+        lasts: Duration,
+        rng: &mut Rng,
+    ) -> Result<bool, Violation> {
+        self.own_fault(fault, member, lasts, rng)
+    }
+}

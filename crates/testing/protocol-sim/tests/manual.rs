@@ -1,0 +1,131 @@
+//! A caller steps the simulators, injects faults by command, and reads their state.
+
+use atomic_commit::{Outcome, Protocol, Stage};
+use protocol_sim::engines::{
+    self, PaxosSubject, RaftSubject, Setup, Subject, TotemSubject, ZabSubject, manual,
+};
+use protocol_sim::{commit, gossip};
+use sim_kit::{Command, Event, Fault, Process, Run, Simulation, Trace, Violation};
+use std::time::Duration;
+use swim::State;
+
+const LONG: Duration = Duration::from_secs(60);
+
+fn isolate(member: usize) -> Command {
+    Command::Inject { fault: Fault::Isolate, member, lasts: LONG, seed: 0 }
+}
+
+fn survives_the_loss_of_its_leader<S: Subject>() -> Result<(), Violation> {
+    let mut world = manual::<S>(Setup::voters(3), 1);
+    world.run_for(LONG)?;
+    let old = world.leader().unwrap();
+    let before = world.member_state(old).state.applied;
+
+    assert!(world.apply(Command::PowerLoss { member: old })?);
+    world.run_for(LONG)?;
+    assert_eq!(world.member_state(old).process, Process::Down, "{}", S::NAME);
+    let new = world.leader().unwrap();
+    world.apply(Command::Request { member: new })?;
+    world.apply(Command::Start { member: old })?;
+    world.run_for(LONG)?;
+
+    let applied = [0, 1, 2].map(|member| world.member_state(member).state.applied);
+    assert!(applied[0] > before && applied == [applied[0]; 3], "{}: {applied:?}", S::NAME);
+    Ok(())
+}
+
+#[test]
+fn every_engine_fails_over_on_command() -> Result<(), Violation> {
+    survives_the_loss_of_its_leader::<ZabSubject>()?;
+    survives_the_loss_of_its_leader::<RaftSubject>()?;
+    survives_the_loss_of_its_leader::<PaxosSubject>()?;
+    survives_the_loss_of_its_leader::<TotemSubject>()
+}
+
+#[test]
+fn a_message_keeps_its_id_from_sending_to_delivery() -> Result<(), Violation> {
+    let mut world = manual::<RaftSubject>(Setup::voters(3), 1);
+    *world.trace() = Trace::last(usize::MAX);
+    world.run_for(LONG)?;
+    let leader = world.leader().unwrap();
+    let is_established = |(_, event): &(_, Event)| {
+        let Event::Protocol { member, event: trace::Event::Ensemble(event) } = event else {
+            return false;
+        };
+        *member == leader && matches!(event, trace::Ensemble::Established { .. })
+    };
+    assert!(world.trace().take_events().iter().any(is_established));
+
+    let (blocked, other) = ((leader + 1) % 3, (leader + 2) % 3);
+    world.apply(Command::Block { links: vec![(leader, blocked)], lasts: None })?;
+    world.apply(Command::Request { member: leader })?;
+    let last_to = |to| world.in_flight().into_iter().rfind(|it| (it.from, it.to) == (leader, to));
+    let (held, free) = (last_to(blocked).unwrap(), last_to(other).unwrap());
+    assert!(!held.summary.is_empty() && !held.bytes.is_empty(), "{held:?}");
+
+    world.run_for(Duration::from_millis(50))?;
+    let events: Vec<Event> = world.trace().take_events().into_iter().map(|it| it.1).collect();
+    assert!(events.contains(&Event::Sent { id: held.id, from: leader, to: blocked }));
+    assert!(events.contains(&Event::Delivered { id: free.id }));
+    assert!(!events.contains(&Event::Delivered { id: held.id }));
+    assert!(world.in_flight().contains(&held));
+
+    world.apply(Command::Unblock { links: vec![(leader, blocked)] })?;
+    world.run_for(Duration::from_millis(50))?;
+    let delivered = Event::Delivered { id: held.id };
+    assert!(world.trace().take_events().iter().any(|(_, event)| *event == delivered));
+    Ok(())
+}
+
+#[test]
+fn unknown_members_and_faults_are_refused() -> Result<(), Violation> {
+    let mut world = manual::<RaftSubject>(Setup::voters(3), 1);
+    assert!(!world.apply(isolate(3))?);
+    assert!(!world.apply(Command::Block { links: vec![(0, 3)], lasts: None })?);
+    assert!(!world.apply(Command::ClockRate { member: 0, rate: 0, lasts: None })?);
+    let fault = Fault::SlowClient;
+    assert!(!world.apply(Command::Inject { fault, member: 0, lasts: LONG, seed: 0 })?);
+    Ok(())
+}
+
+#[test]
+fn gossip_detects_an_isolated_member_and_takes_it_back() -> Result<(), Violation> {
+    let mut swarm = gossip::Swarm::settled(swim::Config::lan("test"), 5, 1);
+    let state = |swarm: &gossip::Swarm| {
+        let view = swarm.member_state(0).state;
+        view.into_iter().find(|(name, _)| &**name == "m4").map(|(_, state)| state)
+    };
+    assert!(swarm.apply(isolate(4))?);
+    swarm.run_for(LONG / 2)?;
+    assert_eq!(state(&swarm), Some(State::Dead));
+    swarm.run_for(LONG * 2)?;
+    assert_eq!(state(&swarm), Some(State::Alive));
+    Ok(())
+}
+
+#[test]
+fn an_isolated_participant_aborts_the_transaction() -> Result<(), Violation> {
+    let mut world = commit::World::new(Protocol::TwoPhase, 2, 1);
+    assert!(world.apply(isolate(2))? && world.apply(Command::Request { member: 0 })?);
+    let sent: Vec<_> = world.in_flight().into_iter().map(|it| (it.to, it.summary)).collect();
+    assert_eq!(sent, [(1, "prepare".to_owned())]);
+    world.run_for(LONG / 2)?;
+    assert_eq!(world.member_state(1).state, Some(Stage::Finished(Outcome::Abort)));
+    Ok(())
+}
+
+#[test]
+fn a_trace_does_not_change_a_run_and_faults_can_be_left_out() {
+    fn check<C>(simulate: impl Fn(Run) -> sim_kit::Report<C>) {
+        let seed = (0..20).find(|seed| simulate(Run::new(*seed)).faults.len() > 1).unwrap();
+        let traced = simulate(Run::with(seed, None, Trace::last(5)));
+        assert_eq!((traced.hash, traced.lines.len()), (simulate(Run::new(seed)).hash, 5));
+        let one = simulate(Run::with(seed, Some(vec![1]), Trace::default()));
+        assert_eq!(one.faults, traced.faults[1..2]);
+        assert_ne!(one.hash, traced.hash);
+    }
+    check(engines::simulate::<RaftSubject>);
+    check(gossip::simulate);
+    check(|run| commit::run_seed(Protocol::Replicated, false, run));
+    check(commit::run_fleet);
+}

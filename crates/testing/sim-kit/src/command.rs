@@ -1,0 +1,68 @@
+//! The commands by which seeds and callers change a simulation.
+
+use crate::Fault;
+use crate::clock::UNIT;
+use std::time::Duration;
+
+/// A change to a simulation. Members are given by index. A command with `lasts: Some(_)` is undone
+/// after that time.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(missing_docs, reason = "the variants describe their fields")]
+pub enum Command {
+    /// Injects any fault at a member. `seed` decides the details, such as the sides of a partition.
+    Inject { fault: Fault, member: usize, lasts: Duration, seed: u64 },
+    /// Blocks links, each given as sender and receiver.
+    Block { links: Vec<(usize, usize)>, lasts: Option<Duration> },
+    /// Removes a block from links.
+    Unblock { links: Vec<(usize, usize)> },
+    /// Multiplies the latency of a link by `factor`.
+    SlowLink { from: usize, to: usize, factor: u64, lasts: Option<Duration> },
+    /// Sets the speed of a member's clock, in units of [`UNIT`].
+    ClockRate { member: usize, rate: u64, lasts: Option<Duration> },
+    /// Moves a member's clock forward.
+    ClockJump { member: usize, ahead: Duration },
+    /// Cuts the power of a member.
+    PowerLoss { member: usize },
+    /// Starts a member that is down.
+    Start { member: usize },
+    /// Pauses a member's process.
+    Pause { member: usize, lasts: Duration },
+    /// Gives a member one client request, such as a write.
+    Request { member: usize },
+}
+
+impl Command {
+    /// The command that ends this one, and its delay.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the other commands do not end")]
+    pub(crate) fn undo(&self) -> Option<(Duration, Command)> {
+        match *self {
+            Command::Block { ref links, lasts } => {
+                Some((lasts?, Command::Unblock { links: links.clone() }))
+            }
+            Command::SlowLink { from, to, lasts, .. } => {
+                Some((lasts?, Command::SlowLink { from, to, factor: 1, lasts: None }))
+            }
+            Command::ClockRate { member, lasts, .. } => {
+                Some((lasts?, Command::ClockRate { member, rate: UNIT, lasts: None }))
+            }
+            _ => None,
+        }
+    }
+
+    /// Whether the command names only members below `size`, and no rate or factor of zero.
+    pub(crate) fn is_valid(&self, size: usize) -> bool {
+        match *self {
+            Command::Block { ref links, .. } | Command::Unblock { ref links } => {
+                links.iter().all(|(from, to)| *from.max(to) < size)
+            }
+            Command::SlowLink { from, to, factor, .. } => from.max(to) < size && factor > 0,
+            Command::ClockRate { member, rate, .. } => member < size && rate > 0,
+            Command::Inject { member, .. }
+            | Command::ClockJump { member, .. }
+            | Command::PowerLoss { member }
+            | Command::Start { member }
+            | Command::Pause { member, .. }
+            | Command::Request { member } => member < size,
+        }
+    }
+}

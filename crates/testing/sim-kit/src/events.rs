@@ -1,0 +1,126 @@
+//! The trace of a run: typed events, and their text form.
+
+use crate::{Command, Fault};
+use base::Time;
+use std::collections::VecDeque;
+use std::io::Write;
+
+/// Something that happened in a simulation. Members are given by index.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(missing_docs, reason = "the variants describe their fields")]
+pub enum Event {
+    /// A fault was injected.
+    Fault { fault: Fault, member: usize },
+    /// A command was applied.
+    Command(Command),
+    /// A member's process started.
+    Started { member: usize },
+    /// A member's process ended.
+    Stopped { member: usize },
+    /// A member sent a message.
+    Sent { id: u64, from: usize, to: usize },
+    /// A message arrived completely. A lost message has no such event.
+    Delivered { id: u64 },
+    /// The production code reported an event, such as a new leader.
+    Protocol { member: usize, event: trace::Event },
+    /// Further text for debugging.
+    Detail(String),
+}
+
+/// Keeps or writes the events of a run. The default drops them.
+pub struct Trace {
+    sink: Sink,
+    /// Gives the name of a member in the text form. The default is the node ID, which is the index
+    /// plus one.
+    pub name: fn(usize) -> String,
+}
+
+enum Sink {
+    Off,
+    Last(VecDeque<(Time, Event)>, usize),
+    Written(Box<dyn Write>),
+}
+
+impl Default for Trace {
+    fn default() -> Trace {
+        Trace { sink: Sink::Off, name: |member| (member + 1).to_string() }
+    }
+}
+
+impl std::fmt::Debug for Trace {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Trace").field("is_on", &self.is_on()).finish_non_exhaustive()
+    }
+}
+
+impl Trace {
+    /// Keeps the last `max` events.
+    #[must_use]
+    pub fn last(max: usize) -> Trace {
+        let sink = if max == 0 { Sink::Off } else { Sink::Last(VecDeque::new(), max) };
+        Trace { sink, ..Trace::default() }
+    }
+
+    /// Writes a line for each event as it happens.
+    #[must_use]
+    pub fn written(to: Box<dyn Write>) -> Trace {
+        Trace { sink: Sink::Written(to), ..Trace::default() }
+    }
+
+    /// Whether events are kept or written.
+    #[must_use]
+    pub fn is_on(&self) -> bool {
+        !matches!(self.sink, Sink::Off)
+    }
+
+    /// Adds an event. `event` is not called if the trace is off.
+    pub fn record(&mut self, now: Time, event: impl FnOnce() -> Event) {
+        if self.is_on() {
+            self.push(now, event());
+        }
+    }
+
+    /// Adds an [`Event::Detail`].
+    pub fn detail(&mut self, now: Time, text: impl FnOnce() -> String) {
+        self.record(now, || Event::Detail(text()));
+    }
+
+    fn push(&mut self, now: Time, event: Event) {
+        match &mut self.sink {
+            Sink::Off => {}
+            Sink::Last(events, max) => {
+                if events.len() == *max {
+                    events.pop_front();
+                }
+                events.push_back((now, event));
+            }
+            // On an error the reader sees that the trace ends early.
+            Sink::Written(to) => drop(writeln!(to, "{}", line(now, &event, self.name))),
+        }
+    }
+
+    /// Removes and returns the kept events, oldest first.
+    pub fn take_events(&mut self) -> Vec<(Time, Event)> {
+        let Sink::Last(events, _) = &mut self.sink else { return Vec::new() };
+        std::mem::take(events).into()
+    }
+
+    /// As [`Trace::take_events`], as lines that begin with the simulated time in milliseconds.
+    pub fn take_lines(&mut self) -> Vec<String> {
+        self.take_events().iter().map(|(at, event)| line(*at, event, self.name)).collect()
+    }
+}
+
+fn line(at: Time, event: &Event, name: fn(usize) -> String) -> String {
+    let text = match event {
+        Event::Fault { fault, member } => format!("fault {fault:?} at {}", name(*member)),
+        Event::Command(command) => format!("{command:?}"),
+        Event::Started { member } => format!("{} starts", name(*member)),
+        Event::Stopped { member } => format!("{} stops", name(*member)),
+        Event::Sent { id, from, to } => format!("{} sends #{id} to {}", name(*from), name(*to)),
+        Event::Delivered { id } => format!("#{id} arrives"),
+        Event::Protocol { member, event } => format!("{} {event}", name(*member)),
+        Event::Detail(text) => text.clone(),
+    };
+    format!("{:12.3} {text}", at.0 as f64 / 1e6)
+}

@@ -1,0 +1,210 @@
+//! The kinds of faults of all simulators.
+//!
+//! A fault that [`Fault::commands`] translates works in every simulator. The others depend on what
+//! a simulator models, and it implements them in [`crate::Simulation::inject_own`]. Each simulator
+//! has a list of the faults that its seeds draw.
+
+use crate::Command;
+use crate::chance::log_uniform;
+use crate::clock::UNIT;
+use crate::partition::{Cut, pairs};
+use base::Rng;
+use std::time::Duration;
+
+/// A kind of fault, or an action of an operator.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Fault {
+    /// The machine loses power, so writes that were not synced may be lost.
+    PowerLoss,
+    /// The machine loses power during a disk operation.
+    PowerLossInWrite,
+    /// The process is killed, and the machine keeps running.
+    Kill,
+    /// The member crashes, and loses power again during its next start.
+    RecoveryCrash,
+    /// A connection between a client and a server breaks.
+    ClientDisconnect,
+    /// A client stops reading from its connection for a while.
+    SlowClient,
+    /// A client sends nothing for a while, usually until its session has expired.
+    SilentClient,
+    /// Syncs take much longer for a while.
+    SlowDisk,
+    /// A sync fails.
+    SyncError,
+    /// A write or a rename fails.
+    WriteError,
+    /// The disk has little space left.
+    DiskFull,
+    /// The process is paused for a while.
+    Pause,
+    /// The wall clock jumps forward or backward.
+    WallClockJump,
+    /// A bit flips in durable data while the member is down.
+    BitFlip,
+    /// One member is cut off from all others.
+    Isolate,
+    /// The leader is cut off from all others.
+    IsolateLeader,
+    /// The members are split into two random groups.
+    Halves,
+    /// As `Halves`, except that one member reaches both groups.
+    Bridge,
+    /// Each member reaches only its two neighbours, so that several majorities overlap.
+    Ring,
+    /// One member cannot send, or cannot receive.
+    OneWay,
+    /// One direction between two members is blocked.
+    OneLink,
+    /// The link between two members goes down and up repeatedly.
+    Flapping,
+    /// One direction between two members is slow.
+    SlowLink,
+    /// Connections between members are reset.
+    LinkReset,
+    /// The leader crashes between two of its steps.
+    LeaderBoundary,
+    /// All members restart, one after the other.
+    RollingRestart,
+    /// All members restart at about the same time.
+    MassRestart,
+    /// A member's monotonic clock runs fast or slow.
+    ClockRate,
+    /// A member's monotonic clock jumps forward.
+    ClockJump,
+    /// An operator changes the membership.
+    Reconfigure,
+    /// A member restarts with an empty disk.
+    Wipe,
+    /// A client that runs recipes is paused, often until its session has expired.
+    ProgramPause,
+    /// A client that runs recipes is killed and restarted.
+    ProgramKill,
+    /// The clock of a client that runs recipes changes its speed.
+    ProgramClock,
+    /// The connection breaks before the server receives the client's next write.
+    LostRequest,
+    /// The connection breaks before the client receives the response to its next write.
+    LostResponse,
+    /// A client is cut off from its server for a while.
+    ClientPartition,
+    /// The server of a client that runs recipes is cut off from the other servers.
+    IsolateClientsServer,
+    /// Another client deletes znodes that recipes use.
+    ForeignDelete,
+    /// The operator edits settings in all files, and restarts the members.
+    ChangeSetting,
+    /// A member's wall clock is wrong by minutes from now on.
+    ClockSkew,
+    /// A member accepts connections from the others, but cannot connect to them.
+    OneWayDial,
+    /// A member has a slow disk, or is paused most of the time, until the faults end.
+    SlowMember,
+    /// The operator adds or removes voters by editing all files, and restarts the members.
+    EditMembers,
+    /// A follower's tree changes in memory, as if by a bug. No seed draws this fault, because the
+    /// member can do any harm before the next digest reaches it.
+    Diverge,
+    /// Members are cut off one by one, and reconnected in another order.
+    Swizzle,
+    /// A member crashes between two outputs of its engine.
+    Boundary,
+    /// A member crashes when a sync begins, or after it and before the engine learns of it.
+    SyncBoundary,
+    /// A member crashes several times in a row.
+    CrashLoop,
+    /// A snapshot from another member cannot be stored.
+    StoreFailure,
+    /// A member's disk is copied, or replaced by an earlier copy.
+    OldCopy,
+    /// A member of another ensemble runs at a member's address.
+    ReusedAddress,
+    /// A voter is wiped after a failover, and then reaches only the old leader.
+    WipeAfterFailover,
+    /// An operator asks the leader to hand over to another member.
+    TransferLeadership,
+    /// A process is paused many times, for less than a second each.
+    RepeatedPauses,
+    /// The network drops a share of all packets.
+    PacketLoss,
+    /// The network reorders and duplicates packets.
+    Reordering,
+    /// A partition of a random shape.
+    AnyPartition,
+    /// A firewall between two members drops datagrams, and lets connections pass.
+    DatagramsBlocked,
+    /// A member leaves the cluster gracefully.
+    Leave,
+    /// A member changes its metadata.
+    UpdateMetadata,
+    /// A member gossips a message of its application.
+    Broadcast,
+}
+
+/// Where a fault strikes, and for how long.
+#[derive(Clone, Copy)]
+pub(crate) struct Target {
+    pub(crate) member: usize,
+    /// The leader, or `member` if there is none.
+    pub(crate) leader: usize,
+    pub(crate) size: usize,
+    pub(crate) lasts: Duration,
+}
+
+/// The commands that make up a fault.
+pub(crate) enum Script {
+    Now(Command),
+    /// Each command with its delay.
+    Later(Vec<(Duration, Command)>),
+}
+
+impl Fault {
+    /// Translates a fault into commands, or returns `None` if simulators implement it themselves.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the simulators implement the others")]
+    pub(crate) fn commands(self, target: Target, rng: &mut Rng) -> Option<Script> {
+        let Target { member, leader, size, lasts } = target;
+        let mut block = |cut: Cut| {
+            let links = cut.pairs(size, member, leader, rng);
+            Command::Block { links, lasts: Some(lasts) }
+        };
+        Some(Script::Now(match self {
+            Fault::Isolate => block(Cut::Isolate),
+            Fault::IsolateLeader => block(Cut::Primary),
+            Fault::Halves => block(Cut::Halves),
+            Fault::Bridge => block(Cut::Bridge),
+            Fault::Ring => block(Cut::Ring),
+            Fault::OneWay => block(Cut::OneWay),
+            Fault::OneLink => block(Cut::OneLink),
+            Fault::Flapping => return Some(flap(target, rng)),
+            Fault::Swizzle => return Some(swizzle(target, rng)),
+            Fault::SlowLink => {
+                let (to, factor) = (rng.below(size as u64) as usize, log_uniform(rng, 2, 200));
+                Command::SlowLink { from: member, to, factor, lasts: Some(lasts) }
+            }
+            Fault::ClockRate => {
+                let rate = rng.between(UNIT / 2, UNIT * 2);
+                Command::ClockRate { member, rate, lasts: Some(lasts) }
+            }
+            Fault::ClockJump => Command::ClockJump { member, ahead: lasts },
+            _ => return None,
+        }))
+    }
+}
+
+fn flap(Target { member, size, lasts, .. }: Target, rng: &mut Rng) -> Script {
+    let other = (member + 1) % size;
+    let times = rng.between(3, 12) as u32;
+    let links = vec![(member, other), (other, member)];
+    let block = Command::Block { links, lasts: Some(lasts / times / 2) };
+    Script::Later((0..times).map(|turn| (lasts / times * turn, block.clone())).collect())
+}
+
+fn swizzle(Target { size, lasts, .. }: Target, rng: &mut Rng) -> Script {
+    let chosen: Vec<usize> = (0..size).filter(|_| rng.one_in(2)).collect();
+    let isolate = |member| {
+        let links = pairs(size).filter(|(from, to)| *from == member || *to == member).collect();
+        let [begins, lasts] = [(); 2].map(|()| lasts * rng.below(100) as u32 / 100);
+        (begins, Command::Block { links, lasts: Some(lasts) })
+    };
+    Script::Later(chosen.into_iter().map(isolate).collect())
+}

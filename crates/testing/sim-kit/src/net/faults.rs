@@ -1,0 +1,66 @@
+//! Faults of the network: blocked and slow links, and connections that are reset.
+
+use super::{DatagramFaults, Net, Packet, Pipe};
+use crate::Command;
+use base::{Rng, Time};
+use std::time::Duration;
+
+impl Net {
+    /// Performs a command that concerns links. Returns `false` for any other command.
+    pub fn perform(&mut self, now: Time, command: &Command) -> bool {
+        if let Command::Block { links, .. } = command {
+            self.block(links);
+        } else if let Command::Unblock { links } = command {
+            self.unblock(now, links);
+        } else if let Command::SlowLink { from, to, factor, .. } = *command {
+            let pair = self.pair(from, to);
+            self.slow[pair] = factor;
+        } else {
+            return false;
+        }
+        true
+    }
+
+    /// The numbers of all connections, including those that were not accepted yet.
+    #[must_use]
+    pub fn connections(&self) -> Vec<u64> {
+        self.conns.keys().copied().collect()
+    }
+
+    /// Blocks these directions. Each block must be removed by itself: two partitions may overlap.
+    pub fn block(&mut self, pairs: &[(usize, usize)]) {
+        for (from, to) in pairs {
+            let pair = self.pair(*from, *to);
+            self.blocked[pair] += 1;
+        }
+    }
+
+    /// Removes one block from each of these directions. Data that waited behind the last block goes
+    /// on.
+    pub fn unblock(&mut self, now: Time, pairs: &[(usize, usize)]) {
+        for (from, to) in pairs {
+            let pair = self.pair(*from, *to);
+            self.blocked[pair] = self.blocked[pair].saturating_sub(1);
+        }
+        self.reflow_all(now);
+    }
+
+    /// Makes every direction free and as fast as usual. Data that waited goes on only after
+    /// [`Net::reflow_all`].
+    pub fn unblock_all(&mut self) {
+        self.blocked.fill(0);
+        self.slow.fill(1);
+        self.datagram_faults = DatagramFaults::default();
+    }
+
+    /// Breaks a connection. Data on its way is lost, and both sides learn of the end.
+    pub fn break_conn(&mut self, now: Time, id: u64, rng: &mut Rng) {
+        let patience = self.manners.patience;
+        let late = [0, 1].map(|_| if rng.one_in(4) { patience } else { Duration::ZERO });
+        let Some(conn) = self.conns.get_mut(&id).filter(|conn| conn.up) else { return };
+        conn.pipes.iter_mut().for_each(Pipe::clear);
+        for (side, late) in late.into_iter().enumerate() {
+            self.push(now, (id, side), Packet::End("connection reset"), late, rng);
+        }
+    }
+}

@@ -1,0 +1,189 @@
+//! One seeded run: what it is asked to do, its report, and the search for the fewest faults with
+//! which it fails.
+
+use crate::strikes::Strike;
+use crate::{Fault, Ran, Trace, Violation};
+use base::Time;
+use std::fmt;
+
+/// The input of a seeded run. It numbers the faults of the seed from 0, and can leave some out.
+#[derive(Debug)]
+pub struct Run {
+    /// The seed.
+    pub seed: u64,
+    /// Receives the events.
+    pub trace: Trace,
+    /// The parameters that the seed drew, as text for the report.
+    pub parameters: String,
+    only: Option<Vec<usize>>,
+    offered: usize,
+    injected: Vec<(usize, Time, Fault)>,
+}
+
+impl Run {
+    /// A run with all faults of the seed, and without a trace.
+    #[must_use]
+    pub fn new(seed: u64) -> Run {
+        Run::with(seed, None, Trace::default())
+    }
+
+    /// A run with a trace. If `only` is given, only the faults with these numbers happen.
+    #[must_use]
+    pub fn with(seed: u64, only: Option<Vec<usize>>, trace: Trace) -> Run {
+        Run { seed, trace, parameters: String::new(), only, offered: 0, injected: Vec::new() }
+    }
+
+    /// Numbers the next fault of the seed. Returns whether the simulator must inject it.
+    pub fn admits(&mut self, at: Time, fault: Fault) -> bool {
+        let number = self.offered;
+        self.offered += 1;
+        let is_admitted = self.only.as_ref().is_none_or(|only| only.contains(&number));
+        self.injected.extend(is_admitted.then_some((number, at, fault)));
+        is_admitted
+    }
+
+    /// Calls [`Run::admits`] for each planned fault, and removes those that must not happen.
+    pub fn select(&mut self, strikes: &mut Vec<Strike>) {
+        strikes.retain(|strike| self.admits(strike.at, strike.fault));
+    }
+
+    /// Ends the run at the simulated time `at`.
+    pub fn report<C>(
+        mut self,
+        at: Time,
+        hash: u64,
+        violation: Option<Violation>,
+        counts: C,
+    ) -> Report<C> {
+        let lines = self.trace.take_lines();
+        let Run { seed, parameters, injected: faults, .. } = self;
+        Report { seed, parameters, at, hash, violation, counts, faults, lines }
+    }
+}
+
+/// How often things happened in one run, or in many. A run without a violation proves little unless
+/// it reached the rare cases.
+pub trait Counts: Default + Send + fmt::Display {
+    /// Adds the counts of another run.
+    fn add(&mut self, other: &Self);
+}
+
+/// Adds the named fields of `other` to those of `sum`, for implementations of [`Counts::add`].
+#[macro_export]
+macro_rules! add_fields {
+    ($sum:ident, $other:ident: $($field:ident)*) => { $($sum.$field += $other.$field;)* };
+}
+
+/// The result of a seeded run.
+#[derive(Clone, Debug)]
+pub struct Report<C> {
+    /// The seed.
+    pub seed: u64,
+    /// The parameters that the seed drew.
+    pub parameters: String,
+    /// The simulated time at which the run ended.
+    pub at: Time,
+    /// A hash of the run. Two runs of one seed must have the same.
+    pub hash: u64,
+    /// The invariant that was broken.
+    pub violation: Option<Violation>,
+    /// What the run reached.
+    pub counts: C,
+    /// The number, time and kind of each fault that was admitted.
+    pub faults: Vec<(usize, Time, Fault)>,
+    /// The lines that the trace kept, oldest first.
+    pub lines: Vec<String>,
+}
+
+impl<C> Report<C> {
+    /// The result in one line.
+    #[must_use]
+    pub fn verdict(&self) -> String {
+        let (seed, ms) = (self.seed, self.at.as_millis());
+        match &self.violation {
+            None => format!("seed {seed}: converged at {ms} ms, hash {:016x}", self.hash),
+            Some(violation) => format!("seed {seed}: VIOLATED at {ms} ms: {violation}"),
+        }
+    }
+}
+
+impl<C: Counts> fmt::Display for Report<C> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(f, "seed {}: {}", self.seed, self.parameters)?;
+        self.lines.iter().try_for_each(|line| writeln!(f, "{line}"))?;
+        for (number, at, fault) in &self.faults {
+            writeln!(f, "strike {number} at {} ms: {fault:?}", at.as_millis())?;
+        }
+        write!(f, "{}\n{}", self.counts, self.verdict())
+    }
+}
+
+impl<C: Counts> Ran for Report<C> {
+    type Sum = C;
+
+    fn seed(&self) -> u64 {
+        self.seed
+    }
+
+    fn hash(&self) -> u64 {
+        self.hash
+    }
+
+    fn has_failed(&self) -> bool {
+        self.violation.is_some()
+    }
+
+    fn add_to(&self, sum: &mut C) {
+        sum.add(&self.counts);
+    }
+
+    fn differing(self) -> Report<C> {
+        let violation = Violation::new("determinism", "two runs of the seed differ");
+        Report { violation: Some(violation), ..self }
+    }
+}
+
+/// Returns the numbers of the fewest faults with which a failed run still breaks the same rule.
+pub fn minimize<C>(failed: &Report<C>, simulate: &dyn Fn(Run) -> Report<C>) -> Vec<usize> {
+    let rule = |report: &Report<C>| report.violation.as_ref().map(|violation| violation.rule);
+    let numbers = failed.faults.iter().map(|(number, ..)| *number).collect();
+    shrink(numbers, &mut |only| {
+        let run = Run::with(failed.seed, Some(only.to_vec()), Trace::default());
+        rule(&simulate(run)) == rule(failed)
+    })
+}
+
+/// Minimizes a failed run, and describes the result with the end of its trace. Tests print this.
+pub fn explain<C: Counts>(failed: &Report<C>, simulate: &dyn Fn(Run) -> Report<C>) -> String {
+    let only = minimize(failed, simulate);
+    let smallest = simulate(Run::with(failed.seed, Some(only), Trace::last(60)));
+    format!("{}\nminimized:\n{smallest}", failed.verdict())
+}
+
+/// Source: Zeller, Hildebrandt, "Simplifying and isolating failure-inducing input", 2002 (ddmin).
+fn shrink(mut strikes: Vec<usize>, fails: &mut dyn FnMut(&[usize]) -> bool) -> Vec<usize> {
+    let mut chunk = strikes.len().div_ceil(2).max(1);
+    let mut runs = 0;
+    while !strikes.is_empty() && runs < RUNS_MAX {
+        let mut at = 0;
+        let before = strikes.len();
+        while at < strikes.len() && runs < RUNS_MAX {
+            let mut fewer = strikes.clone();
+            fewer.drain(at..(at + chunk).min(strikes.len()));
+            runs += 1;
+            if fails(&fewer) {
+                strikes = fewer;
+            } else {
+                at += chunk;
+            }
+        }
+        if chunk == 1 && strikes.len() == before {
+            break;
+        }
+        chunk = (chunk / 2).max(1);
+    }
+    strikes
+}
+
+/// The most runs after which the search ends, since each may take seconds.
+const RUNS_MAX: u32 = 400;

@@ -1,0 +1,45 @@
+//! `sim gossip-latency`: measures how fast gossip spreads changes, and what it costs.
+
+use clap::Args;
+use protocol_sim::gossip::measure::Measure;
+use std::time::Duration;
+
+/// The cluster to measure.
+#[derive(Clone, Debug, Args)]
+#[command(next_help_heading = "With gossip-latency")]
+pub(crate) struct Cluster {
+    /// Number of members
+    #[arg(long, value_name = "N", default_value_t = 1000, value_parser = clap::value_parser!(u32).range(2..))]
+    members: u32,
+    /// Number of times that each change is measured. Each trial stops three members
+    #[arg(long, value_name = "N", default_value_t = 20)]
+    trials: usize,
+    /// Packets lost per 1,000
+    #[arg(long, value_name = "N", default_value_t = 0, value_parser = clap::value_parser!(u64).range(..1000))]
+    loss: u64,
+    /// Percentage of members that pause now and then, for up to 2 s
+    #[arg(long, value_name = "N", default_value_t = 0, value_parser = clap::value_parser!(u8).range(..100))]
+    stalling: u8,
+}
+
+impl Cluster {
+    /// Returns the table of measurements.
+    pub(crate) fn measure(&self, seed: u64) -> Result<String, String> {
+        let Cluster { trials, loss, .. } = *self;
+        let (members, stalling) = (self.members as usize, usize::from(self.stalling));
+        // The joins of each trial make up for one of the three members that it stops.
+        if members - members * stalling / 100 < trials.saturating_mul(2).saturating_add(2) {
+            return Err(format!("{members} members are too few for {trials} trials"));
+        }
+        Ok(Measure { members, trials, loss, stalling, seed }.run(cpu_time))
+    }
+}
+
+/// The CPU time of this process, or zero on other systems than Linux.
+fn cpu_time() -> Duration {
+    // User and system time follow the name in parentheses, in hundredths of a second.
+    let stat = std::fs::read_to_string("/proc/self/stat").unwrap_or_default();
+    let fields = stat.rsplit(')').next().unwrap_or_default().split(' ');
+    let ticks: u64 = fields.skip(12).take(2).filter_map(|ticks| ticks.parse::<u64>().ok()).sum();
+    Duration::from_millis(ticks * 10)
+}

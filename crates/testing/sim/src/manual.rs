@@ -1,0 +1,107 @@
+//! Whole servers as a [`Simulation`], which a caller steps and injects faults into.
+
+use crate::ensemble_faults::Mend;
+use crate::events::{Event, World};
+use crate::options::Options;
+use crate::site::Site;
+use base::{Rng, Time, Zxid};
+use sim_kit::{Command, Fault, InFlight, MemberState, Process, Run, Simulation, Trace, Violation};
+use std::time::Duration;
+
+/// What a server shows of itself.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ServerState {
+    /// Whether it serves clients.
+    pub serves: bool,
+    /// Whether it orders writes.
+    pub leads: bool,
+    /// The last transaction in its tree, if it runs.
+    pub applied: Option<Zxid>,
+}
+
+/// Servers with the clients of `options`, which send their own requests. The planned faults do not
+/// happen, and a server that crashes stays down until [`Command::Start`]. The checks of each step
+/// run; the check of the clients' whole history does not.
+#[must_use]
+pub fn manual(seed: u64, options: Options) -> impl Simulation<State = ServerState> {
+    let mut world = World::new(Run::with(seed, Some(Vec::new()), Trace::default()), options);
+    world.is_manual = true;
+    crate::add_clients(&mut world);
+    world.add_apps();
+    world
+}
+
+impl Simulation for World {
+    type State = ServerState;
+
+    fn now(&self) -> Time {
+        self.now
+    }
+
+    fn step(&mut self, until: Time) -> Result<bool, Violation> {
+        self.next_event(until)
+    }
+
+    fn size(&self) -> usize {
+        self.sites.len()
+    }
+
+    fn member_state(&self, member: usize) -> MemberState<ServerState> {
+        let site = &self.sites[member];
+        let applied = site.host.as_ref().map(|host| Zxid(host.last()));
+        MemberState {
+            name: site.node.0.to_string(),
+            process: Process::of(site.host.is_some(), self.now < site.paused_until),
+            state: ServerState { serves: site.serves(), leads: site.leads(), applied },
+        }
+    }
+
+    /// Only messages between servers are listed, not those of clients.
+    fn in_flight(&self) -> Vec<InFlight> {
+        self.net.in_flight(&|_, _| String::new())
+    }
+
+    fn trace(&mut self) -> &mut Trace {
+        &mut self.run.trace
+    }
+
+    fn leader(&self) -> Option<usize> {
+        self.sites.iter().position(Site::leads)
+    }
+
+    fn perform_command(&mut self, command: &Command) -> Result<bool, Violation> {
+        match *command {
+            Command::Block { .. } | Command::Unblock { .. } | Command::SlowLink { .. } => {
+                self.net.perform(self.now, command);
+                self.plan_net();
+            }
+            Command::ClockRate { member, rate, .. } => self.set_rate(member, rate),
+            Command::ClockJump { member, ahead } => {
+                self.sites[member].clock.jump(self.now, ahead);
+                self.wake_for_deadline(member);
+            }
+            Command::PowerLoss { member } => self.crash(member, true),
+            Command::Start { member } => self.start(member)?,
+            Command::Pause { member, lasts } => self.pause(member, lasts),
+            Command::Request { .. } | Command::Inject { .. } => return Ok(false),
+        }
+        Ok(true)
+    }
+
+    fn defer(&mut self, delay: Duration, command: Command) {
+        self.schedule(delay, Event::Mend(Mend::Command(command)));
+    }
+
+    fn inject_own(
+        &mut self,
+        fault: Fault,
+        member: usize,
+        lasts: Duration,
+        rng: &mut Rng,
+    ) -> Result<bool, Violation> {
+        std::mem::swap(&mut self.rng, rng);
+        let is_done = self.sites[member].host.is_some() && self.hit(member, fault, Some(lasts));
+        std::mem::swap(&mut self.rng, rng);
+        Ok(is_done)
+    }
+}
