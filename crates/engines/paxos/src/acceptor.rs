@@ -44,7 +44,7 @@ impl Paxos {
     fn holds_to_leader(&self, now: Time) -> bool {
         match &self.role {
             Role::Leading(_) => true,
-            Role::Following(_) | Role::Preparing(_) => self.core.hears_leader(now),
+            Role::Following | Role::Preparing(_) => self.core.hears_leader(now),
             Role::Silent => false,
         }
     }
@@ -68,15 +68,13 @@ impl Paxos {
         out: &mut Vec<Output>,
     ) {
         let core = &mut self.core;
-        if chosen >= core.log.chosen() || core.fetching.is_some() {
+        if chosen >= core.log.chosen() || core.fetching.is_active() {
             return;
         }
         if chosen < core.log.base() {
             let (mark, members) = core.log.sendable(&core.journal);
             let begin = Begin { history: core.history(), mark, members: (*members).clone() };
-            core.links.send(link, &Message::LearnedState(Box::new(begin)), Lsn::ZERO, out);
-            core.links.flush(link, out);
-            return out.push(Output::SendSnapshot { link });
+            return core.links.send_snapshot(link, &Message::LearnedState(Box::new(begin)), out);
         }
         let known = usize::try_from(core.log.chosen() - chosen).unwrap_or(usize::MAX);
         let mut bytes = Vec::new();

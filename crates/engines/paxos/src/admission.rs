@@ -3,7 +3,7 @@
 use crate::ballot::Ballot;
 use crate::engine::{Bad, Paxos, Role};
 use base::{NodeId, Time};
-use broadcast::{LinkId, Output, View};
+use broadcast::{LinkId, Output};
 use replication::Note;
 
 impl Paxos {
@@ -16,7 +16,7 @@ impl Paxos {
             Role::Leading(leader) if core.votes() => leader.reviews_votes = true,
             Role::Leading(_) => self.step_down("this member has lost its vote".to_owned(), out),
             Role::Preparing(_) if !core.votes() => self.become_follower(out),
-            Role::Following(_) | Role::Preparing(_) | Role::Silent => {}
+            Role::Following | Role::Preparing(_) | Role::Silent => {}
         }
     }
 
@@ -39,8 +39,7 @@ impl Paxos {
         out: &mut Vec<Output>,
     ) -> Result<(), Bad> {
         let core = &mut self.core;
-        let is_leaders = matches!(&self.role,
-            Role::Following(follower) if follower.leader.is_some_and(|(_, on)| on == link));
+        let is_leaders = core.service.follows(link);
         match (note, &self.role) {
             (Note::Readmission { period }, _) if is_leaders && period == core.promised.round => {
                 core.links.readmit(&mut core.journal, out);
@@ -52,7 +51,7 @@ impl Paxos {
                 core.links.send_note(link, Note::Diverged { index }, out);
             }
             (Note::Diverged { index }, _) if is_leaders => {
-                core.say(View::WithoutQuorum, out);
+                core.service.suspend(out);
                 return Err(replication::diverged(index, core.log.place().at, out));
             }
             (Note::Readmission { .. } | Note::Decided { .. } | Note::Diverged { .. }, _) => {}

@@ -120,4 +120,4 @@ pub const NODE: &str = "node";
 pub const CHOSEN: &str = "chosen";
 /// The register that tells apart logs that began with different states. It is 0, or was never
 /// written, if the log began with nothing. Members with different histories refuse each other.
-pub const HISTORY: &str = "history";
+pub const HISTORY: &str = replication::History::REGISTER;

@@ -1,17 +1,17 @@
 //! What a member keeps whatever its role is: its promise, log, connections and timers.
 
 use crate::ballot::Ballot;
-use crate::config::{CHOSEN, Config, Durable, HISTORY, NODE, ROUND};
+use crate::config::{CHOSEN, Config, Durable, NODE, ROUND};
 use crate::election::Surroundings;
 use crate::log::{Log, Mark, Parts};
 use crate::members::Members;
-use crate::state::Fetching;
+use crate::message::Message;
 use base::{Lsn, NodeId, Rng, Time, Timers};
-use broadcast::{Output, Record, View};
-use replication::{Admission, InForce, Links, Persisted, Search, in_force};
+use broadcast::{Output, Record};
+use replication::{
+    Admission, Fetching, History, InForce, Links, Persisted, Roster, Search, Service, in_force,
+};
 use std::sync::Arc;
-use std::time::Duration;
-use trace::Event;
 
 /// What a member can wait for. Each timer is set or clear, and setting it again moves it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -49,24 +49,18 @@ pub(crate) struct Core {
     pub(crate) timers: Timers<Timer>,
     /// The last slot up to which the log holds what the leader of the promised ballot proposes.
     pub(crate) matched: u64,
-    /// How many reads this member has asked leaders about. The count is the number of the next
-    /// question, so that a late answer never passes for that to a later one.
-    pub(crate) reads_asked: u64,
+    pub(crate) service: Service,
     /// When a leader was last heard; `None` if this member need not hold to one any more.
     pub(crate) heard: Option<Time>,
     pub(crate) around: Surroundings,
     /// The search for a leader, for the trace.
     pub(crate) search: Option<Search>,
     /// The state that another member is sending in place of this one's.
-    pub(crate) fetching: Option<Fetching>,
+    pub(crate) fetching: Fetching<(Mark, Members)>,
     /// [`Durable::history`].
-    history: u64,
+    pub(crate) history: History,
     /// What [`CHOSEN`] was last.
     noted: u64,
-    /// The last view that the service was given.
-    view: View,
-    /// The change of members by which others are dialled, and whether it is settled.
-    followed: (u64, bool),
 }
 
 impl Core {
@@ -111,33 +105,19 @@ impl Core {
             rng,
             timers: Timers::default(),
             matched: 0,
-            reads_asked: 0,
+            service: Service::default(),
             heard,
             around: Surroundings::default(),
             search: None,
-            fetching: None,
-            history,
-            view: View::WithoutQuorum,
-            followed: (u64::MAX, false),
+            fetching: Fetching::IDLE,
+            history: History(history),
         })
     }
 
     /// The history that greetings name: 0 while the log is empty, 1 if it began with nothing, else
     /// the number of the state that it began with.
     pub(crate) fn history(&self) -> u64 {
-        match self.history {
-            0 => u64::from(self.log.last() > 0),
-            history => history,
-        }
-    }
-
-    /// Takes over the history of another member's state, for good.
-    pub(crate) fn join(&mut self, history: u64, out: &mut Vec<Output>) {
-        if history > 1 && self.history != history {
-            self.history = history;
-            let record = Record::Register { name: HISTORY, value: history.cast_signed() };
-            self.journal.persist(record, out);
-        }
+        self.history.announced(self.log.last())
     }
 
     pub(crate) fn me(&self) -> NodeId {
@@ -171,7 +151,7 @@ impl Core {
         if let Some(origin) = self.links.admission.take_origin()
             && self.log.set_origin(&origin, &mut self.journal, out)
         {
-            self.followed = (u64::MAX, false);
+            self.links.unfollow();
         }
     }
 
@@ -184,30 +164,14 @@ impl Core {
         self.votes() && (self.log.members().1.is_voter(me) || is_leaving())
     }
 
-    /// Tells the service what this member may do now, if that has changed.
-    pub(crate) fn say(&mut self, view: View, out: &mut Vec<Output>) {
-        if self.view != view {
-            self.view = view;
-            out.push(Output::View(view));
-        }
-    }
-
-    pub(crate) fn view(&self) -> View {
-        self.view
-    }
-
     /// Promises to take part in no ballot below this one.
     pub(crate) fn promise(&mut self, ballot: Ballot, out: &mut Vec<Output>) {
         assert!(ballot > self.promised, "promises only grow");
-        let mut set = |name, value: u64| {
-            let record = Record::Register { name, value: value.cast_signed() };
-            self.hard = self.journal.persist(record, out);
-        };
         if ballot.round != self.promised.round {
-            set(ROUND, ballot.round);
+            self.hard = self.journal.set(ROUND, ballot.round, out);
         }
         if ballot.node != self.promised.node {
-            set(NODE, ballot.node.0);
+            self.hard = self.journal.set(NODE, ballot.node.0, out);
         }
         (self.promised, self.matched) = (ballot, 0);
         self.seen = self.seen.max(ballot.round);
@@ -233,17 +197,10 @@ impl Core {
     /// Writes down how far all is chosen, if that is not on the disk yet.
     pub(crate) fn note_chosen(&mut self, out: &mut Vec<Output>) {
         let chosen = self.log.chosen();
-        if chosen > self.noted && self.fetching.is_none() {
+        if chosen > self.noted && !self.fetching.is_active() {
             self.noted = chosen;
-            let record = Record::Register { name: CHOSEN, value: chosen.cast_signed() };
-            self.journal.persist(record, out);
+            self.journal.set(CHOSEN, chosen, out);
         }
-    }
-
-    /// Draws a time below `bound`.
-    pub(crate) fn below(&mut self, bound: Duration) -> Duration {
-        let bound = u64::try_from(bound.as_nanos()).unwrap_or(u64::MAX).max(1);
-        Duration::from_nanos(self.rng.below(bound))
     }
 
     /// Whether a leader was heard within an election timeout.
@@ -252,42 +209,30 @@ impl Core {
         self.heard.is_some_and(|heard| now.since(heard) < timeout)
     }
 
+    /// Sends a message to the primary, if the service is a replica.
+    pub(crate) fn send_to_primary(&mut self, message: &Message, out: &mut Vec<Output>) {
+        if let Some(link) = self.service.primary_link() {
+            self.links.send(link, message, self.hard, out);
+        }
+    }
+
     /// Keeps the connections in line with the members: new ones are dialled as soon as the change is
     /// chosen, removed ones are left when it is settled.
     pub(crate) fn follow_members(&mut self, now: Time, out: &mut Vec<Output>) {
-        let key = (self.log.members().0, self.is_settled());
-        if self.followed == key {
-            return;
-        }
-        if self.followed.0 != key.0 {
-            let version = i64::try_from(key.0).unwrap_or(i64::MAX);
-            tell(trace::Ensemble::ConfigurationChanged { version }, out);
-        }
-        self.followed = key;
-        self.redial(now, out);
-        if key.1 {
-            let members = self.members();
-            self.links.leave(&members.configuration, out);
+        let slot = self.log.members().0;
+        if !self.links.is_following((slot, self.is_settled())) {
+            self.links.follow(slot, roster(&self.log), now, out);
         }
     }
 
-    /// Dials the others whose time has come, if this member belongs to them. One that is to be added
-    /// is dialled by the members; one that was removed belongs to them until that is settled.
+    /// Dials the members whose retry is due.
     pub(crate) fn redial(&mut self, now: Time, out: &mut Vec<Output>) {
-        let (me, members) = (self.me(), self.members());
-        let belonged = |before: &Arc<Members>| before.configuration.is_member(me);
-        let belongs = members.configuration.is_member(me)
-            || self.links.admission.is_empty()
-            || !self.is_settled() && self.log.members_before().is_some_and(belonged);
-        if belongs {
-            self.links.dial(&members.configuration, now, out);
-        } else {
-            self.links.forget_retries();
-        }
+        self.links.redial(roster(&self.log), now, out);
     }
 }
 
-/// Adds an event to the trace.
-pub(crate) fn tell(event: trace::Ensemble, out: &mut Vec<Output>) {
-    out.push(Output::Trace(Event::Ensemble(event)));
+fn roster(log: &Log) -> Roster<'_> {
+    let (slot, members) = log.members();
+    let previous = log.members_before().filter(|_| log.chosen() <= slot);
+    Roster { members: &members.configuration, previous: previous.map(|old| &old.configuration) }
 }

@@ -16,13 +16,13 @@
 //!
 //! Source: Ng, Haridi, Carbone, "Omni-Paxos: Breaking the barriers of partial connectivity", 2023.
 
-use crate::core::{Core, Timer, tell};
+use crate::core::{Core, Timer};
 use crate::engine::{Paxos, Role};
 use crate::members::Members;
 use crate::message::Message;
 use base::{Lsn, NodeId, Time};
 use broadcast::{LinkId, Output};
-use replication::Search;
+use replication::{Search, emit, random_below};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use trace::Ensemble as Event;
@@ -98,7 +98,7 @@ impl Surroundings {
         let limits = core.config.limits;
         core.around.vain = (core.around.vain + 1).min(VAIN_MAX);
         let longest = (limits.heartbeat / 2 * (1 << core.around.vain)).min(limits.election_timeout);
-        core.around.not_before = now + core.below(longest);
+        core.around.not_before = now + random_below(&mut core.rng, longest);
         core.around.backed = None;
     }
 
@@ -127,7 +127,7 @@ impl Paxos {
     fn is_free(&self, now: Time) -> bool {
         match &self.role {
             Role::Leading(_) | Role::Silent => false,
-            Role::Following(follower) => follower.leader.is_none() && !self.core.hears_leader(now),
+            Role::Following => self.core.service.leader().is_none() && !self.core.hears_leader(now),
             Role::Preparing(_) => !self.core.hears_leader(now),
         }
     }
@@ -200,8 +200,8 @@ impl Paxos {
         out: &mut Vec<Output>,
     ) {
         let around = &mut self.core.around;
-        let left = reach.is_free
-            && matches!(&self.role, Role::Following(f) if f.leader.is_some_and(|(l, _)| l == from));
+        let left =
+            reach.is_free && self.core.service.leader().is_some_and(|(node, _)| node == from);
         self.core.seen = self.core.seen.max(reach.round);
         around.is_new |= around.heard.insert(from, (now, reach)).is_none();
         if left {
@@ -226,7 +226,7 @@ impl Paxos {
         if is_free != self.core.around.told_free || (is_free && self.core.around.is_new) {
             self.tell_reach(now, out);
         }
-        if is_free && matches!(self.role, Role::Following(_)) && self.may_stand() {
+        if is_free && matches!(self.role, Role::Following) && self.may_stand() {
             self.consider(now, out);
         }
     }
@@ -234,7 +234,7 @@ impl Paxos {
     /// Whether this member may begin a ballot: it votes, has not lost its disk, and is not
     /// receiving a state.
     pub(crate) fn may_stand(&self) -> bool {
-        self.core.stands() && self.core.fetching.is_none()
+        self.core.stands() && !self.core.fetching.is_active()
     }
 
     /// Stands if a quorum would follow this member, and no better one is about to.
@@ -327,21 +327,17 @@ impl Paxos {
 
     /// There is no leader still: says so if it has lasted long.
     fn search_goes_on(&mut self, now: Time, out: &mut Vec<Output>) {
-        let quiet = self.core.config.limits.election_timeout * QUIET_TIMEOUTS;
-        let search = self.core.search.get_or_insert(Search::new(now, quiet));
-        let Some(lasts) = search.is_due(now) else { return };
+        let timeout = self.core.config.limits.election_timeout;
+        let Some(since_ms) = Search::poll(&mut self.core.search, now, timeout) else { return };
         let members = self.core.members();
         let backers = self.backers(&members, now);
         let voters = members.configuration.voters();
         let (voted, missing) = voters.partition(|node| backers.contains_key(node));
-        let since_ms = u64::try_from(lasts.as_millis()).unwrap_or(u64::MAX);
         let round = self.core.seen.cast_signed();
-        tell(Event::ElectionStalled { round, since_ms, voted, missing }, out);
+        emit(Event::ElectionStalled { round, since_ms, voted, missing }, out);
     }
 }
 
-/// So many election timeouts without a leader are nothing unusual, and not reported.
-const QUIET_TIMEOUTS: u32 = 4;
 /// So many ballots in vain make the random wait longer.
 const VAIN_MAX: u32 = 6;
 /// The wait after a failed hand-over grows from 4 election timeouts to 32.

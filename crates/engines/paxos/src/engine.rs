@@ -6,17 +6,17 @@
 
 use crate::ballot::Ballot;
 use crate::config::{Config, Durable};
-use crate::core::{Core, Timer, tell};
-use crate::follower::Follower;
-use crate::leader::{Asker, Leader};
+use crate::core::{Core, Timer};
+use crate::leader::Leader;
 use crate::message::Message;
 use crate::proposer::Proposer;
 use base::{Machine, NodeId, Rng, Time};
 use broadcast::{Addresses, Engine, Input, LinkId, Log, Output, View};
 use bytes::Bytes;
-use replication::{Admission, Corrupt, Next, PEERS, Persisted};
+use replication::{
+    Admission, Corrupt, LISTEN_RETRY, Next, PEERS, Persisted, ReadIndex, Reader, emit,
+};
 use std::collections::BTreeMap;
-use std::time::Duration;
 use trace::Ensemble as Event;
 
 /// The engine of one member. [The crate's page](crate) says how to host it.
@@ -30,7 +30,7 @@ pub struct Paxos {
 #[derive(Clone, Debug, Hash)]
 pub(crate) enum Role {
     /// It follows a leader, or looks for one.
-    Following(Follower),
+    Following,
     /// It prepares a ballot, to lead in it.
     Preparing(Box<Proposer>),
     Leading(Box<Leader>),
@@ -110,7 +110,7 @@ impl Paxos {
         out.push(Output::Listen { channel: PEERS, addresses: core.config.listen.clone() });
         core.timers.set(Timer::Reach, now + core.config.limits.heartbeat);
         core.follow_members(now, out);
-        let mut paxos = Paxos { core, role: Role::Following(Follower::default()) };
+        let mut paxos = Paxos { core, role: Role::Following };
         paxos.review_admission(now, out);
         paxos
     }
@@ -135,22 +135,18 @@ impl Paxos {
             core.timers.clear(Timer::Heartbeat);
             core.timers.clear(Timer::HandOver);
         }
-        core.say(View::WithoutQuorum, out);
+        core.service.reset(out);
         core.timers.clear(Timer::Election);
-        self.role = Role::Following(Follower::default());
+        self.role = Role::Following;
     }
 
     /// Promises a ballot of another member, and leads or follows nobody in a lower one any more.
     pub(crate) fn yield_to(&mut self, ballot: Ballot, out: &mut Vec<Output>) {
         let reason = format!("ballot {ballot} has begun");
-        match &self.role {
-            Role::Leading(leader) => {
-                tell(Event::SteppedDown { epoch: leader.ballot.round.cast_signed(), reason }, out);
-            }
-            Role::Following(Follower { leader: Some((leader, _)), .. }) => {
-                tell(Event::LeaderLost { leader: *leader, reason }, out);
-            }
-            Role::Following(_) | Role::Preparing(_) | Role::Silent => {}
+        if let Role::Leading(leader) = &self.role {
+            emit(Event::SteppedDown { epoch: leader.ballot.round.cast_signed(), reason }, out);
+        } else {
+            self.core.service.report_leader_lost(reason, out);
         }
         self.core.promise(ballot, out);
         self.core.heard = None;
@@ -165,7 +161,7 @@ impl Paxos {
         now: Time,
         out: &mut Vec<Output>,
     ) {
-        self.fetch_goes_on(link, now);
+        self.core.fetching.progressed(link, now);
         self.core.links.push(link, bytes);
         loop {
             let result = match self.core.links.next(link, now, &mut self.core.journal, out) {
@@ -205,10 +201,7 @@ impl Paxos {
         now: Time,
         out: &mut Vec<Output>,
     ) {
-        self.core.links.flush(link, out);
-        out.push(Output::Close { link });
-        let peer = self.core.links.node(link);
-        tell(Event::LinkRefused { link: link.0, peer, reason: reason.clone() }, out);
+        self.core.links.refuse(link, reason.clone(), out);
         self.link_down(link, reason, now, out);
     }
 
@@ -221,7 +214,7 @@ impl Paxos {
             Role::Leading(leader) => {
                 !leader.promised.contains(&node) && !leader.has_promises(members)
             }
-            Role::Following(_) | Role::Silent => false,
+            Role::Following | Role::Silent => false,
         };
         if is_needed && members.is_voter(node) {
             self.ask_promise(link, out);
@@ -247,7 +240,7 @@ impl Paxos {
     /// A member has connected anew, which closed its earlier connections: the leader's may be among
     /// them, or the one on which a state was coming.
     fn look_at_links(&mut self, now: Time, out: &mut Vec<Output>) {
-        if let Some(link) = self.core.fetching.as_ref().map(|fetching| fetching.link)
+        if let Some(link) = self.core.fetching.link()
             && !self.core.links.is_ready(link)
         {
             self.fetch_lost(link, out);
@@ -256,9 +249,7 @@ impl Paxos {
     }
 
     fn look_at_leader(&mut self, reason: String, now: Time, out: &mut Vec<Output>) {
-        if let Role::Following(Follower { leader: Some((_, link)), .. }) = &self.role
-            && !self.core.links.is_ready(*link)
-        {
+        if self.core.service.leader().is_some_and(|(_, link)| !self.core.links.is_ready(link)) {
             self.leader_lost(reason, now, out);
         }
     }
@@ -333,16 +324,19 @@ impl Paxos {
                     self.prepare(true, now, out);
                 }
             }
-            Message::Read { number, level } => {
-                self.read(Asker::There(link, number), level, now, out);
+            Message::Read(ReadIndex::Request { number, level }) => {
+                self.read(Reader::Remote(link, number), level, now, out);
             }
-            Message::ReadAnswer { number, at } => self.read_answered(link, number, at, out),
-            Message::Forward { letter, .. } => self.forward_came(from, link, letter, out),
-            Message::Touch { letter, .. } => self.touch_came(from, link, letter, out),
-            Message::Answer { behind, letter, .. } => self.answer_came(behind, letter, out),
-            Message::Hello { .. } | Message::Welcome { .. } => {
-                unreachable!("the connections greet by themselves")
+            Message::Read(ReadIndex::Response { number, at }) => {
+                self.core.service.read_answered(link, number, at, out);
             }
+            Message::Forward { letter, .. } => self.forwarded(from, link, letter, out),
+            Message::Touch { letter, .. } => self.core.service.touched(from, link, letter, out),
+            Message::Answer { behind, letter, .. } => {
+                self.core.service.queue_answer(behind, letter);
+                self.core.service.release_answers(self.core.log.chosen(), out);
+            }
+            Message::Greeting(..) => unreachable!("the connections greet by themselves"),
         }
         Ok(())
     }
@@ -371,12 +365,12 @@ impl Paxos {
     /// The leader is silent, a ballot takes too long, or it is this member's turn to stand.
     fn election_due(&mut self, now: Time, out: &mut Vec<Output>) {
         match &self.role {
-            Role::Following(follower) if follower.leader.is_some() => {
+            Role::Following if self.core.service.leader().is_some() => {
                 self.core.heard = None;
                 self.leader_lost("it says nothing".to_owned(), now, out);
             }
             Role::Preparing(_) => self.ballot_in_vain(now, out),
-            Role::Following(_) | Role::Leading(_) | Role::Silent => {}
+            Role::Following | Role::Leading(_) | Role::Silent => {}
         }
     }
 
@@ -384,7 +378,7 @@ impl Paxos {
     pub(crate) fn show_life(&mut self, link: LinkId, now: Time, out: &mut Vec<Output>) {
         let core = &mut self.core;
         match &self.role {
-            Role::Following(follower) if follower.leader.is_some_and(|(_, on)| on == link) => {
+            Role::Following if core.service.follows(link) => {
                 let message = Message::Led { ballot: core.promised, round: 0 };
                 core.links.send(link, &message, core.hard, out);
             }
@@ -393,7 +387,7 @@ impl Paxos {
                 let patience = core.config.limits.election_timeout;
                 core.timers.set(Timer::Election, now + patience);
             }
-            Role::Following(_) | Role::Leading(_) | Role::Silent => {}
+            Role::Following | Role::Leading(_) | Role::Silent => {}
         }
     }
 
@@ -401,7 +395,7 @@ impl Paxos {
     fn disk_failed(&mut self, out: &mut Vec<Output>) {
         self.role = Role::Silent;
         self.core.links.end(out);
-        self.core.say(View::Silent, out);
+        self.core.service.fail(out);
     }
 
     fn hear(&mut self, now: Time, input: Input, out: &mut Vec<Output>) {
@@ -409,17 +403,25 @@ impl Paxos {
             Input::TimerExpired => self.expired(now, out),
             Input::Proposed(proposals) => self.propose(proposals, out),
             Input::ReadRequested { context, level } => {
-                self.read(Asker::Here(context), level, now, out);
+                self.read(Reader::Local(context), level, now, out);
             }
             Input::TransferRequested { to } => self.hand_over(to, now, out),
-            Input::Forward { letter } => self.forward(letter, out),
+            Input::Forward { letter } => {
+                let ballot = self.core.promised;
+                self.core.send_to_primary(&Message::Forward { ballot, letter }, out);
+            }
             Input::Answer { to, letter } => self.answer(to, letter, out),
-            Input::Heartbeat { link, letter } => self.touch(link, letter, out),
+            Input::Heartbeat { link, letter } => {
+                if self.core.service.follows(link) {
+                    let ballot = self.core.promised;
+                    self.core.send_to_primary(&Message::Touch { ballot, letter }, out);
+                }
+            }
             Input::LinkUp { link, .. } => self.core.links.up::<Message>(link, now, out),
             Input::LinkDown { link, reason } => self.link_down(link, reason, now, out),
             Input::Received { link, bytes } => self.received(link, bytes, now, out),
             Input::ListenFailed { reason, .. } => {
-                tell(Event::ListenFailed { port: "peers", reason }, out);
+                emit(Event::ListenFailed { port: "peers", reason }, out);
                 self.core.timers.set(Timer::Listen, now + LISTEN_RETRY);
             }
             Input::Durable { upto } => {
@@ -429,7 +431,7 @@ impl Paxos {
             Input::Checkpointed { at } => {
                 self.core.log.checkpointed(at, &mut self.core.journal, out);
             }
-            Input::SnapshotReceived { link } => self.snapshot_received(link),
+            Input::SnapshotReceived { link } => self.core.fetching.complete(link),
             Input::SnapshotInstalled { link, rest, .. } => {
                 self.snapshot_installed(link, rest, now, out);
             }
@@ -472,6 +474,3 @@ impl Machine for Paxos {
 }
 
 impl Engine for Paxos {}
-
-/// How long to wait before a port is tried again that could not be opened.
-const LISTEN_RETRY: Duration = Duration::from_secs(1);

@@ -8,10 +8,9 @@ use crate::message::{Begin, Message};
 use crate::run::{RUN_OVERHEAD, Run, Writer};
 use crate::value::{numbers, read_ballot as ballot};
 use base::{NodeId, Zxid};
-use broadcast::ReadLevel;
 use bytes::{BufMut, Bytes};
-use replication::frames::{HEADER, body, byte, flags, frame, frames, put_words, short_word, words};
-use replication::{Greeting, Message as _};
+use replication::frames::{HEADER, byte, decode, flags, frame, put_words, rest, words};
+use replication::{Greeting, Message as _, ReadIndex};
 
 impl replication::Message for Message {
     const VERSION: u16 = 1;
@@ -21,14 +20,12 @@ impl replication::Message for Message {
     }
 
     fn decode(frame: &Bytes) -> Result<Message, &'static str> {
-        let mut body = body(frame)?;
-        let message = read(frame, &mut body)?;
-        if body.is_empty() { Ok(message) } else { Err("it is longer than its fields") }
+        decode(frame, read)
     }
 
     fn is_asked(&self) -> bool {
         match self {
-            Message::Hello { .. }
+            Message::Greeting(_, Some(_))
             | Message::Reach(_)
             | Message::Prepare { .. }
             | Message::Learn { .. }
@@ -37,9 +34,9 @@ impl replication::Message for Message {
             | Message::Chosen { .. }
             | Message::State { .. }
             | Message::HandOver { .. }
-            | Message::ReadAnswer { .. }
+            | Message::Read(ReadIndex::Response { .. })
             | Message::Answer { .. } => true,
-            Message::Welcome { .. }
+            Message::Greeting(_, None)
             | Message::ReachBack(_)
             | Message::Report { .. }
             | Message::Promise { .. }
@@ -49,50 +46,29 @@ impl replication::Message for Message {
             | Message::Led { .. }
             | Message::Follow { .. }
             | Message::Accepted { .. }
-            | Message::Read { .. }
+            | Message::Read(ReadIndex::Request { .. })
             | Message::Forward { .. }
             | Message::Touch { .. } => false,
         }
     }
 
     fn hello(greeting: Greeting, to: NodeId) -> Message {
-        let Greeting { version, cluster, history, from } = greeting;
-        Message::Hello { version, cluster, history, from, to }
+        Message::Greeting(greeting, Some(to))
     }
 
     fn welcome(greeting: Greeting) -> Message {
-        let Greeting { version, cluster, history, from } = greeting;
-        Message::Welcome { version, cluster, history, from }
+        Message::Greeting(greeting, None)
     }
 
-    #[allow(clippy::wildcard_enum_match_arm)] // nothing else greets
     fn greeting(&self) -> Option<(Greeting, Option<NodeId>)> {
-        let (version, cluster, history, from, to) = match *self {
-            Message::Hello { version, cluster, history, from, to } => {
-                (version, cluster, history, from, Some(to))
-            }
-            Message::Welcome { version, cluster, history, from } => {
-                (version, cluster, history, from, None)
-            }
-            _ => return None,
-        };
-        Some((Greeting { version, cluster, history, from }, to))
+        if let Message::Greeting(greeting, to) = *self { Some((greeting, to)) } else { None }
     }
 }
 
 impl Message {
     fn put_body(&self, out: &mut Vec<u8>) {
         match self {
-            Message::Hello { version, cluster, history, from, to } => {
-                out.put_slice(&[HELLO, b'Q', b'P', b'A', b'X']);
-                out.put_u16_le(*version);
-                put_words(out, &[*cluster, *history, from.0, to.0]);
-            }
-            Message::Welcome { version, cluster, history, from } => {
-                out.put_u8(WELCOME);
-                out.put_u16_le(*version);
-                put_words(out, &[*cluster, *history, from.0]);
-            }
+            Message::Greeting(greeting, to) => greeting.put(*to, MAGIC, out),
             Message::Reach(reach) => put_reach(out, REACH, reach),
             Message::ReachBack(reach) => put_reach(out, REACH_BACK, reach),
             Message::Prepare { ballot, founds, wanted } => {
@@ -140,14 +116,7 @@ impl Message {
                 put_begin(out, begin);
             }
             Message::HandOver { ballot } => put_numbers(out, HAND_OVER, *ballot, &[]),
-            Message::Read { number, level } => {
-                out.put_slice(&[READ, u8::from(*level == ReadLevel::Linearizable)]);
-                put_words(out, &[*number]);
-            }
-            Message::ReadAnswer { number, at } => {
-                out.put_slice(&[READ_ANSWER, u8::from(at.is_some())]);
-                put_words(out, &[*number, at.unwrap_or_default().0.cast_unsigned()]);
-            }
+            Message::Read(read) => read.put([READ, READ_ANSWER], out),
             Message::Forward { ballot, letter } => put_letter(out, FORWARD, *ballot, letter),
             Message::Answer { ballot, behind, letter } => {
                 put_numbers(out, ANSWER, *ballot, &[*behind]);
@@ -180,11 +149,6 @@ pub(crate) fn accept_frame(
     (frame, written.expect("the body is put at once").run(run))
 }
 
-/// The messages that these bytes hold, as far as they can be read.
-pub(crate) fn messages(bytes: &Bytes) -> Vec<Message> {
-    frames(bytes).filter_map(|frame| Message::decode(&frame).ok()).collect()
-}
-
 /// What frames say, for people.
 #[must_use]
 #[allow(clippy::wildcard_enum_match_arm)] // the others are short
@@ -196,7 +160,7 @@ pub fn show(bytes: &Bytes) -> String {
         Message::Learned { run } => format!("Learned {}; ", of(run)),
         other => format!("{other:?}; "),
     };
-    messages(bytes).iter().map(show).collect()
+    Message::decode_all(bytes).iter().map(show).collect()
 }
 
 /// What a frame says of the disk of its sender: it must be so by then.
@@ -221,7 +185,7 @@ pub fn claims(bytes: &Bytes) -> Vec<Claim> {
         }
         _ => None,
     };
-    messages(bytes).into_iter().filter_map(claim).collect()
+    Message::decode_all(bytes).into_iter().filter_map(claim).collect()
 }
 
 fn put_ballot(out: &mut Vec<u8>, ballot: Ballot) {
@@ -256,26 +220,15 @@ fn with_ballot<const N: usize>(body: &mut &[u8]) -> Result<(Ballot, [u64; N]), &
     Ok((ballot(body)?, numbers(body)?))
 }
 
-/// The rest of the body, as a slice of the frame.
-fn rest(frame: &Bytes, body: &mut &[u8]) -> Bytes {
-    frame.slice_ref(std::mem::take(body))
-}
-
 fn read(frame: &Bytes, body: &mut &[u8]) -> Result<Message, &'static str> {
     let kind = byte(body)?;
     Ok(match kind {
-        HELLO => {
-            *body = body.strip_prefix(b"QPAX").ok_or("it does not begin as Paxos' peers do")?;
-            let version = short_word(body)?;
-            let [cluster, history, from, to] = words(body)?;
-            let (from, to) = (NodeId(from), NodeId(to));
-            Message::Hello { version, cluster, history, from, to }
+        Greeting::HELLO => {
+            *body = body.strip_prefix(&MAGIC).ok_or("it does not begin as Paxos' peers do")?;
+            let (greeting, [to]) = (Greeting::read(body)?, words(body)?);
+            Message::Greeting(greeting, Some(NodeId(to)))
         }
-        WELCOME => {
-            let version = short_word(body)?;
-            let [cluster, history, from] = words(body)?;
-            Message::Welcome { version, cluster, history, from: NodeId(from) }
-        }
+        Greeting::WELCOME => Message::Greeting(Greeting::read(body)?, None),
         REACH => Message::Reach(reach(body)?),
         REACH_BACK => Message::ReachBack(reach(body)?),
         PREPARE => {
@@ -326,17 +279,8 @@ fn read(frame: &Bytes, body: &mut &[u8]) -> Result<Message, &'static str> {
         }
         STATE => Message::State { ballot: ballot(body)?, begin: Box::new(begin(body)?) },
         HAND_OVER => Message::HandOver { ballot: ballot(body)? },
-        READ => {
-            let is_linearizable = flags(body, 1)? == 1;
-            let [number] = words(body)?;
-            let level = if is_linearizable { ReadLevel::Linearizable } else { ReadLevel::Proposed };
-            Message::Read { number, level }
-        }
-        READ_ANSWER => {
-            let may = flags(body, 1)? == 1;
-            let [number, at] = words(body)?;
-            Message::ReadAnswer { number, at: may.then_some(Zxid(at.cast_signed())) }
-        }
+        READ => Message::Read(ReadIndex::read_request(body)?),
+        READ_ANSWER => Message::Read(ReadIndex::read_response(body)?),
         FORWARD => Message::Forward { ballot: ballot(body)?, letter: rest(frame, body) },
         ANSWER => {
             let (ballot, [behind]) = with_ballot(body)?;
@@ -371,8 +315,9 @@ fn begin(body: &mut &[u8]) -> Result<Begin, &'static str> {
 /// What an `Accept` takes beside its values, header included, in bytes.
 pub(crate) const ACCEPT_OVERHEAD: usize = HEADER + 1 + 8 + RUN_OVERHEAD;
 
-const HELLO: u8 = 1;
-const WELCOME: u8 = 2;
+/// The first bytes of a `Hello`, which identify the engine.
+const MAGIC: [u8; 4] = *b"QPAX";
+
 const REACH: u8 = 3;
 const PREPARE: u8 = 4;
 const REPORT: u8 = 5;

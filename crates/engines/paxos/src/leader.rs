@@ -15,19 +15,17 @@ mod reads;
 mod replication;
 
 use crate::ballot::Ballot;
-use crate::core::{Core, Timer, tell};
+use crate::core::{Core, Timer};
 use crate::engine::{Bad, Paxos, Role};
 use crate::frames::ACCEPT_OVERHEAD;
 use crate::message::Message;
 use crate::proposer::Reports;
 use crate::run::VALUE_OVERHEAD;
-use ::replication::Reads;
+use ::replication::{LeadershipTransfer, Reads, emit, reject};
 use base::{Lsn, NodeId, Time, Zxid};
-use broadcast::{Decision, LinkId, Output, Proposal, Refusal, View};
+use broadcast::{LinkId, Output, Proposal, Refusal};
 use bytes::Bytes;
-use handover::HandOver;
 use members::Change;
-pub(crate) use reads::Asker;
 use replication::Progress;
 pub use replication::Replication;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -72,15 +70,8 @@ pub(crate) struct Leader {
     waiting_bytes: usize,
     /// The zxid of the last item that the service has proposed.
     last_at: Zxid,
-    reads: Reads<Asker>,
-    hand_over: Option<HandOver>,
-    /// Whether a member was told to lead in place of this one. That message can arrive at any time,
-    /// and voters then follow it although they hear this leader: so there is no lease any more.
-    has_let_go: bool,
-    /// Whether the service was told that it is primary, and may propose.
-    is_primary: bool,
-    /// Messages from the services of replicas that came before this service was primary.
-    early: Vec<(NodeId, LinkId, Bytes)>,
+    reads: Reads,
+    transfer: LeadershipTransfer,
     /// The change of members that `peers` follows, and whether it was settled by then.
     followed: (u64, bool),
     /// Whether some member's admission may have changed, or a readmission is in progress.
@@ -127,10 +118,7 @@ impl Paxos {
             waiting_bytes: 0,
             last_at: Zxid::ZERO,
             reads: Reads::default(),
-            hand_over: None,
-            has_let_go: false,
-            is_primary: false,
-            early: Vec::new(),
+            transfer: LeadershipTransfer::default(),
             followed: (core.log.members().0, core.is_settled()),
             reviews_votes: true,
             change: None,
@@ -143,25 +131,19 @@ impl Paxos {
     /// Stops leading.
     pub(crate) fn step_down(&mut self, reason: String, out: &mut Vec<Output>) {
         let epoch = self.core.promised.round.cast_signed();
-        tell(Event::SteppedDown { epoch, reason }, out);
+        emit(Event::SteppedDown { epoch, reason }, out);
         self.become_follower(out);
     }
 
     /// Takes what the service proposes, or refuses it item by item.
     pub(crate) fn propose(&mut self, proposals: Vec<Proposal>, out: &mut Vec<Output>) {
-        let Role::Leading(leader) = &mut self.role else {
-            for Proposal { context, .. } in proposals {
-                let decision = Decision::Rejected(Refusal::NotPrimary);
-                out.push(Output::Outcome { context, decision });
-            }
-            return;
-        };
         for proposal in proposals {
+            let Role::Leading(leader) = &mut self.role else {
+                reject(proposal.context, Refusal::NotPrimary, out);
+                continue;
+            };
             match leader.check(&self.core, &proposal) {
-                Some(refusal) => {
-                    let (context, decision) = (proposal.context, Decision::Rejected(refusal));
-                    out.push(Output::Outcome { context, decision });
-                }
+                Some(refusal) => reject(proposal.context, refusal, out),
                 None => {
                     leader.last_at = proposal.at;
                     leader.waiting_bytes += proposal.item.len();
@@ -224,46 +206,27 @@ impl Paxos {
     /// A message from a replica's service came. It waits until this member's service is primary.
     /// While the leadership is handed over it is dropped: its sender learns that from the next
     /// ballot.
-    pub(crate) fn forward_came(
+    pub(crate) fn forwarded(
         &mut self,
         node: NodeId,
         from: LinkId,
         letter: Bytes,
         out: &mut Vec<Output>,
     ) {
-        let Role::Leading(leader) = &mut self.role else { return };
-        if leader.is_primary {
-            out.push(Output::Forwarded { from, node, letter });
-        } else if leader.hand_over.is_none() {
-            leader.early.push((node, from, letter));
-        }
-    }
-
-    /// A replica's service says what it has heard since the last heartbeat.
-    pub(crate) fn touch_came(
-        &self,
-        node: NodeId,
-        from: LinkId,
-        letter: Bytes,
-        out: &mut Vec<Output>,
-    ) {
-        if self.is_primary() {
-            out.push(Output::HeartbeatHeard { from, node, letter });
+        let Role::Leading(leader) = &self.role else { return };
+        if leader.transfer.target().is_none() {
+            self.core.service.forwarded(node, from, letter, out);
         }
     }
 
     /// Sends a message of this primary's service to a replica's, which reads it behind all that this
     /// service has seen.
     pub(crate) fn answer(&mut self, to: LinkId, letter: Bytes, out: &mut Vec<Output>) {
-        if self.is_primary() && self.core.links.is_ready(to) {
+        if self.core.service.is_primary() && self.core.links.is_ready(to) {
             let (ballot, behind) = (self.core.promised, self.core.log.chosen());
             let message = Message::Answer { ballot, behind, letter };
             self.core.links.send(to, &message, Lsn::ZERO, out);
         }
-    }
-
-    pub(crate) fn is_primary(&self) -> bool {
-        matches!(&self.role, Role::Leading(leader) if leader.is_primary)
     }
 }
 
@@ -290,16 +253,14 @@ impl Leader {
     /// Why a proposal is refused; else prepares for it.
     fn check(&mut self, core: &Core, proposal: &Proposal) -> Option<Refusal> {
         let Proposal { at, item, .. } = proposal;
-        let limits = &core.config.limits;
-        if !self.is_primary {
+        if !core.service.is_primary() {
             return Some(Refusal::NotPrimary);
         }
         if *at != self.last_at.next() {
             return Some(Refusal::OutOfOrder);
         }
-        let under_way = core.log.open_bytes() + self.waiting_bytes;
-        let is_over = under_way > 0 && under_way + item.len() > limits.uncommitted_bytes_max;
-        if is_over || item.len() + ACCEPT_OVERHEAD + VALUE_OVERHEAD > limits.frame_size_max {
+        let uncommitted = core.log.open_bytes() + self.waiting_bytes;
+        if core.config.limits.is_full(uncommitted, item.len(), ACCEPT_OVERHEAD + VALUE_OVERHEAD) {
             return Some(Refusal::Full);
         }
         let target = (core.config.names)(item)?;
@@ -337,26 +298,20 @@ impl Leader {
     /// Whether all that this leader has inherited is chosen, and it means to go on.
     fn is_established(&self, core: &Core) -> bool {
         let is_all_chosen = self.first > 0 && core.log.chosen() >= self.first;
-        is_all_chosen && self.hand_over.is_none() && core.is_settled()
+        is_all_chosen && self.transfer.target().is_none() && core.is_settled()
     }
 
     /// Lets the service propose once all that was inherited is chosen, and this leader's own no-op.
     fn become_primary(&mut self, core: &mut Core, out: &mut Vec<Output>) {
-        if self.is_primary || !self.is_established(core) || self.awaits_quorum(core) {
+        if core.service.is_primary() || !self.is_established(core) || self.awaits_quorum(core) {
             return;
         }
-        self.is_primary = true;
         let last = core.log.place().at;
         self.last_at = last;
         let (epoch, supporters) =
             (self.ballot.round.cast_signed(), self.confirmed.iter().copied().collect());
-        tell(Event::Established { epoch, supporters }, out);
-        core.say(View::Primary { last }, out);
-        for (node, from, letter) in self.early.drain(..) {
-            if core.links.is_ready(from) {
-                out.push(Output::Forwarded { from, node, letter });
-            }
-        }
+        emit(Event::Established { epoch, supporters }, out);
+        core.service.become_primary(last, &core.links, out);
     }
 }
 
@@ -372,7 +327,7 @@ fn tell_decided(core: &Core, promised: &BTreeSet<NodeId>, took: u128, out: &mut 
         unreachable: members.configuration.voters().filter(is_cut_off).collect(),
         took_ms: u64::try_from(took).unwrap_or(u64::MAX),
     };
-    tell(decided, out);
+    emit(decided, out);
 }
 
 /// The result of a member's answer; an error closes its connection.

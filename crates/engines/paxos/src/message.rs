@@ -22,17 +22,16 @@ use crate::election::Reach;
 use crate::log::Mark;
 use crate::members::Members;
 use crate::run::Run;
-use base::{NodeId, Zxid};
-use broadcast::ReadLevel;
+use base::NodeId;
 use bytes::Bytes;
+use replication::{Greeting, ReadIndex};
 
 /// One message of the protocol.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Message {
-    /// From the member that dialled to the one that accepted, first on every connection.
-    Hello { version: u16, cluster: u64, history: u64, from: NodeId, to: NodeId },
-    /// The answer to `Hello`, after which both sides may send everything else.
-    Welcome { version: u16, cluster: u64, history: u64, from: NodeId },
+    /// The first message on a connection: `Hello` from the dialler, which names the member that it
+    /// expects, then `Welcome` from that member. After that both sides may send other messages.
+    Greeting(Greeting, Option<NodeId>),
     /// From each voter to each other one, once in [`replication::Limits::heartbeat`], and at once when it
     /// finds a leader or loses one: whom it hears, and whether it would follow a new leader.
     ///
@@ -83,11 +82,8 @@ pub(crate) enum Message {
     State { ballot: Ballot, begin: Box<Begin> },
     /// From the leader to the voter that is to lead next: it begins a ballot at once.
     HandOver { ballot: Ballot },
-    /// From a follower to its leader: up to which zxid must it have applied the order before it may
-    /// serve this read? `number` is never used twice.
-    Read { number: u64, level: ReadLevel },
-    /// The leader's answer, once it knows that it still leads; `None` if it does not.
-    ReadAnswer { number: u64, at: Option<Zxid> },
+    /// A follower asks its leader when a read may run, or the leader responds.
+    Read(ReadIndex),
     /// From a replica's service to the primary's.
     Forward { ballot: Ballot, letter: Bytes },
     /// From the primary's service to a replica's, to be read when everything up to `behind` is
@@ -116,8 +112,7 @@ impl Message {
             | Message::HandOver { ballot }
             | Message::Answer { ballot, .. } => Some(*ballot),
             Message::Accept { run, .. } => Some(run.ballot),
-            Message::Hello { .. }
-            | Message::Welcome { .. }
+            Message::Greeting(..)
             | Message::Reach(_)
             | Message::ReachBack(_)
             | Message::Prepare { .. }
@@ -130,8 +125,7 @@ impl Message {
             | Message::Led { .. }
             | Message::Follow { .. }
             | Message::Accepted { .. }
-            | Message::Read { .. }
-            | Message::ReadAnswer { .. }
+            | Message::Read(_)
             | Message::Forward { .. }
             | Message::Touch { .. } => None,
         }
@@ -145,8 +139,7 @@ impl Message {
             | Message::Accepted { ballot, .. }
             | Message::Forward { ballot, .. }
             | Message::Touch { ballot, .. } => Some(*ballot),
-            Message::Hello { .. }
-            | Message::Welcome { .. }
+            Message::Greeting(..)
             | Message::Reach(_)
             | Message::ReachBack(_)
             | Message::Prepare { .. }
@@ -161,9 +154,14 @@ impl Message {
             | Message::Chosen { .. }
             | Message::State { .. }
             | Message::HandOver { .. }
-            | Message::Read { .. }
-            | Message::ReadAnswer { .. }
+            | Message::Read(_)
             | Message::Answer { .. } => None,
         }
+    }
+}
+
+impl From<ReadIndex> for Message {
+    fn from(read: ReadIndex) -> Message {
+        Message::Read(read)
     }
 }

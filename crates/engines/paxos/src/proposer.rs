@@ -5,13 +5,14 @@
 //! its own log need not be the newest. Source: Lamport, "Paxos Made Simple", 2001, section 3.
 
 use crate::ballot::{Ballot, Highest};
-use crate::core::{Timer, tell};
+use crate::core::Timer;
 use crate::engine::{Bad, Paxos, Role};
 use crate::message::{Begin, Message};
 use crate::run::Run;
 use crate::value::Value;
 use base::{Lsn, NodeId, Time};
-use broadcast::{LinkId, Output, View};
+use broadcast::{LinkId, Output};
+use replication::emit;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use trace::Ensemble as Event;
@@ -70,11 +71,11 @@ impl Paxos {
     /// Begins a ballot, and asks every voter that can be reached.
     pub(crate) fn prepare(&mut self, wanted: bool, now: Time, out: &mut Vec<Output>) {
         let core = &mut self.core;
-        core.say(View::WithoutQuorum, out);
+        core.service.reset(out);
         let ballot = Ballot { round: core.seen, node: core.me() }.next(core.me());
         core.promise(ballot, out);
         let (zxid, epoch) = (core.log.place().at, core.log.members().0.cast_signed());
-        tell(Event::ElectionStarted { round: ballot.round.cast_signed(), zxid, epoch }, out);
+        emit(Event::ElectionStarted { round: ballot.round.cast_signed(), zxid, epoch }, out);
         core.heard = None;
         core.timers.set(Timer::Election, now + core.config.limits.election_timeout);
         let (promises, refused, reports) = Default::default();
@@ -96,7 +97,7 @@ impl Paxos {
             Role::Preparing(proposer) => (proposer.ballot, proposer.wanted),
             // A leader asks voters that were added: they hear it already.
             Role::Leading(leader) => (leader.ballot, true),
-            Role::Following(_) | Role::Silent => return,
+            Role::Following | Role::Silent => return,
         };
         let founds = self.core.log.last() == 0;
         let message = Message::Prepare { ballot, founds, wanted };
@@ -116,7 +117,7 @@ impl Paxos {
                     leader.reports.hear(&run);
                 }
             }
-            Role::Preparing(_) | Role::Leading(_) | Role::Following(_) | Role::Silent => {}
+            Role::Preparing(_) | Role::Leading(_) | Role::Following | Role::Silent => {}
         }
     }
 
@@ -143,7 +144,7 @@ impl Paxos {
                 }
                 leader.add_promise(from);
             }
-            Role::Preparing(_) | Role::Leading(_) | Role::Following(_) | Role::Silent => {}
+            Role::Preparing(_) | Role::Leading(_) | Role::Following | Role::Silent => {}
         }
     }
 
@@ -167,7 +168,7 @@ impl Paxos {
             Role::Leading(leader) if leader.ballot == ballot && promised > ballot => {
                 self.step_down(format!("ballot {promised} has begun"), out);
             }
-            Role::Preparing(_) | Role::Leading(_) | Role::Following(_) | Role::Silent => {}
+            Role::Preparing(_) | Role::Leading(_) | Role::Following | Role::Silent => {}
         }
     }
 
@@ -176,7 +177,7 @@ impl Paxos {
         let Role::Preparing(proposer) = &mut self.role else { return };
         let core = &mut self.core;
         let me = core.me();
-        if !core.is_hard_durable() || core.fetching.is_some() {
+        if !core.is_hard_durable() || core.fetching.is_active() {
             return;
         }
         if !proposer.promises.contains_key(&me) {
@@ -248,7 +249,7 @@ impl Paxos {
             Role::Preparing(proposer) if proposer.learns_from == Some(from) => {
                 self.fetch(link, begin, now, out)
             }
-            Role::Preparing(_) | Role::Leading(_) | Role::Following(_) | Role::Silent => {
+            Role::Preparing(_) | Role::Leading(_) | Role::Following | Role::Silent => {
                 Err(format!("nobody waits for the state at {}", begin.mark.slot))
             }
         }
@@ -259,7 +260,7 @@ impl Paxos {
         match &mut self.role {
             Role::Preparing(proposer) => drop(proposer.promises.remove(&node)),
             Role::Leading(leader) => drop(leader.promised.remove(&node)),
-            Role::Following(_) | Role::Silent => {}
+            Role::Following | Role::Silent => {}
         }
     }
 

@@ -4,7 +4,7 @@ use crate::ballot::Ballot;
 use crate::engine::{Paxos, Role as Doing};
 use crate::leader::Replication;
 use base::{NodeId, Zxid};
-use broadcast::{LinkId, Output, View};
+use broadcast::{LinkId, Output};
 use replication::{Configuration, Profile, Relations};
 use std::collections::BTreeMap;
 
@@ -54,7 +54,7 @@ impl Paxos {
     pub fn status(&self) -> Status {
         let core = &self.core;
         let role = match &self.role {
-            Doing::Following(_) => Role::Follower,
+            Doing::Following => Role::Follower,
             Doing::Preparing(_) => Role::Proposer,
             Doing::Leading(_) => Role::Leader,
             Doing::Silent => Role::Silent,
@@ -64,13 +64,13 @@ impl Paxos {
                 let peers = leader.peers.iter();
                 peers.map(|(node, progress)| (*node, (progress.matched, progress.state))).collect()
             }
-            Doing::Following(_) | Doing::Preparing(_) | Doing::Silent => BTreeMap::new(),
+            Doing::Following | Doing::Preparing(_) | Doing::Silent => BTreeMap::new(),
         };
         let members = core.members();
         Status {
             role,
             leader: self.leader(),
-            serving: matches!(core.view(), View::Primary { .. } | View::Replica { .. }),
+            serving: core.service.is_serving(),
             promised: core.promised,
             last_slot: core.log.last(),
             chosen: core.log.chosen(),
@@ -85,7 +85,7 @@ impl Paxos {
     #[must_use]
     pub fn leader(&self) -> Option<NodeId> {
         match &self.role {
-            Doing::Following(follower) => follower.leader.map(|(node, _)| node),
+            Doing::Following => self.core.service.leader().map(|(node, _)| node),
             Doing::Leading(_) => Some(self.core.me()),
             Doing::Preparing(_) | Doing::Silent => None,
         }
@@ -135,8 +135,10 @@ impl Paxos {
     #[must_use]
     pub fn may_reconfigure(&self) -> bool {
         match &self.role {
-            Doing::Leading(leader) => self.is_primary() && leader.may_reconfigure(&self.core),
-            Doing::Following(_) | Doing::Preparing(_) | Doing::Silent => false,
+            Doing::Leading(leader) => {
+                self.core.service.is_primary() && leader.may_reconfigure(&self.core)
+            }
+            Doing::Following | Doing::Preparing(_) | Doing::Silent => false,
         }
     }
 }

@@ -18,7 +18,7 @@ impl Raft {
             Role::Leader(leader) if votes => leader.reviews_votes = true,
             Role::Leader(_) => self.step_down("this member has lost its vote".to_owned(), now, out),
             Role::Candidate(_) if !votes => self.become_follower(now, out),
-            Role::Follower(follower) if votes && !voted && follower.leader.is_none() => {
+            Role::Follower(_) if votes && !voted && core.service.leader().is_none() => {
                 core.begin_election(now);
             }
             Role::Follower(_) | Role::Candidate(_) | Role::Silent => {}
@@ -45,10 +45,7 @@ impl Raft {
         out: &mut Vec<Output>,
     ) -> Result<(), Bad> {
         let core = &mut self.core;
-        let leader = match &self.role {
-            Role::Follower(follower) => follower.leader.filter(|(_, on)| *on == link),
-            Role::Candidate(_) | Role::Leader(_) | Role::Silent => None,
-        };
+        let leader = core.service.leader().filter(|(_, on)| *on == link);
         match (note, leader) {
             (Note::Readmission { period }, Some((leader, _))) if period == core.term => {
                 // It may have voted in this term before it lost its disk.

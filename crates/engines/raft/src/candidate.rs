@@ -5,11 +5,12 @@
 //! PreVote changes no term and no vote, on either side. Source: dissertation, sections 3.4, 3.6 and
 //! 9.6.
 
-use crate::core::{Core, tell};
+use crate::core::Core;
 use crate::engine::{Raft, Role};
 use crate::frames::Message;
 use base::{Lsn, NodeId, Time};
-use broadcast::{LinkId, Output, View};
+use broadcast::{LinkId, Output};
+use replication::emit;
 use std::collections::BTreeMap;
 use trace::Ensemble as Event;
 
@@ -68,13 +69,13 @@ impl Raft {
     /// Begins a campaign, and asks every voter that can be reached.
     pub(crate) fn campaign(&mut self, kind: Campaign, now: Time, out: &mut Vec<Output>) {
         let core = &mut self.core;
-        core.say(View::WithoutQuorum, out);
+        core.service.reset(out);
         let (round, zxid) = (core.term.cast_signed(), core.log.last_at());
         if kind != Campaign::Pre {
             core.enter_term(core.term + 1, out);
             core.vote_for(core.config.me, out);
             let epoch = core.log.last_term().cast_signed();
-            tell(Event::ElectionStarted { round: round + 1, zxid, epoch }, out);
+            emit(Event::ElectionStarted { round: round + 1, zxid, epoch }, out);
         }
         core.heard = None;
         core.reset_election(now);
@@ -169,10 +170,7 @@ impl Raft {
     }
 
     fn is_leaderless(&self) -> bool {
-        match &self.role {
-            Role::Follower(follower) => follower.leader.is_none(),
-            Role::Candidate(_) | Role::Leader(_) | Role::Silent => false,
-        }
+        matches!(self.role, Role::Follower(_)) && self.core.service.leader().is_none()
     }
 
     /// Counts a voter's answer, if it belongs to the present campaign.

@@ -119,4 +119,4 @@ pub const VOTE_TERM: &str = "voteTerm";
 /// A log that began with an imported state has a number that only members with the same state
 /// share; it is 0, or was never written, if the log began with nothing. Members with different
 /// histories refuse each other's connections, since each takes its own beginning for committed.
-pub const HISTORY: &str = "history";
+pub const HISTORY: &str = replication::History::REGISTER;

@@ -1,15 +1,17 @@
 //! What a member keeps whatever its role is: the hard state (term and vote), log, connections,
 //! timers.
 
-use crate::config::{Config, Durable, HISTORY, TERM, VOTE, VOTE_TERM};
+use crate::config::{Config, Durable, TERM, VOTE, VOTE_TERM};
+use crate::frames::Message;
 use crate::log::{Log, Stored};
-use crate::snapshot::Fetching;
+use crate::snapshot::Snapshot;
 use base::{Lsn, NodeId, Rng, Time, Timers};
-use broadcast::{Output, Record, View};
-use replication::{Admission, Configuration, Links, Persisted, Search};
+use broadcast::Output;
+use replication::{
+    Admission, Configuration, Fetching, History, Links, Persisted, Roster, Search, Service,
+    random_below,
+};
 use std::sync::Arc;
-use std::time::Duration;
-use trace::Event;
 
 /// What a member can wait for. Each timer is set or clear, and setting it again moves it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -46,25 +48,18 @@ pub(crate) struct Core {
     /// it may still be replaced. It belongs to the term and not to the role: a follower that stood
     /// for election in vain knows it still.
     pub(crate) matched: u64,
-    /// How many reads this member has asked leaders about. The count is the number of the next
-    /// question, so that a late answer never passes for that to a later one.
-    pub(crate) reads_asked: u64,
+    pub(crate) service: Service,
     /// When a leader was last heard; `None` if this member need not hold to one any more.
     pub(crate) heard: Option<Time>,
     /// The search for a leader, for the trace: `None` while one is known, and until the first
     /// election time-out without one.
     pub(crate) search: Option<Search>,
     /// The state that a leader is sending in place of the log.
-    pub(crate) fetching: Option<Fetching>,
+    pub(crate) fetching: Fetching<Snapshot>,
     /// Whether this member's vote counts; see [`replication::Admission`].
     pub(crate) votes: bool,
     /// [`Durable::history`].
-    history: u64,
-    /// The last view that the service was given. It gets another only when that differs.
-    view: View,
-    /// The configuration by which members are dialled: the entry that brought it, and whether that
-    /// is known to be committed.
-    followed: (u64, bool),
+    pub(crate) history: History,
 }
 
 impl Core {
@@ -101,15 +96,13 @@ impl Core {
             links,
             rng,
             timers: Timers::default(),
-            reads_asked: 0,
+            service: Service::default(),
             matched: 0,
             heard,
             search: None,
-            fetching: None,
+            fetching: Fetching::IDLE,
             votes,
-            history,
-            view: View::WithoutQuorum,
-            followed: (u64::MAX, false),
+            history: History(history),
         };
         Ok(core)
     }
@@ -117,19 +110,7 @@ impl Core {
     /// The history that greetings name: 0 while the log is empty, 1 if it began with nothing, else
     /// the number of the state that it began with.
     pub(crate) fn history(&self) -> u64 {
-        match self.history {
-            0 => u64::from(self.log.last_index() > 0),
-            history => history,
-        }
-    }
-
-    /// Takes over the history of a leader's state, for good.
-    pub(crate) fn join(&mut self, history: u64, out: &mut Vec<Output>) {
-        if history > 1 && self.history != history {
-            self.history = history;
-            let record = Record::Register { name: HISTORY, value: history.cast_signed() };
-            self.journal.persist(record, out);
-        }
+        self.history.announced(self.log.last_index())
     }
 
     pub(crate) fn me(&self) -> NodeId {
@@ -146,24 +127,11 @@ impl Core {
         members.is_pair() && members.is_voter(self.me())
     }
 
-    /// Tells the service what this member may do now, if that has changed.
-    pub(crate) fn say(&mut self, view: View, out: &mut Vec<Output>) {
-        if self.view != view {
-            self.view = view;
-            out.push(Output::View(view));
-        }
-    }
-
-    pub(crate) fn view(&self) -> View {
-        self.view
-    }
-
     /// Begins a later term, in which this member has not voted.
     pub(crate) fn enter_term(&mut self, term: u64, out: &mut Vec<Output>) {
         assert!(term > self.term, "terms only grow");
         (self.term, self.vote, self.matched) = (term, None, 0);
-        let record = Record::Register { name: TERM, value: term.cast_signed() };
-        self.hard = self.journal.persist(record, out);
+        self.hard = self.journal.set(TERM, term, out);
     }
 
     /// Votes for `node`. The vote holds for the whole term.
@@ -173,12 +141,8 @@ impl Core {
             return;
         }
         self.vote = Some(node);
-        let mut set = |name, value: u64| {
-            let record = Record::Register { name, value: value.cast_signed() };
-            self.hard = self.journal.persist(record, out);
-        };
-        set(VOTE, node.0);
-        set(VOTE_TERM, self.term);
+        self.journal.set(VOTE, node.0, out);
+        self.hard = self.journal.set(VOTE_TERM, self.term, out);
     }
 
     /// Whether term and vote are durable.
@@ -190,7 +154,7 @@ impl Core {
     /// lengths are equally likely, so members rarely stand for election at once.
     pub(crate) fn reset_election(&mut self, now: Time) {
         let timeout = self.config.limits.election_timeout;
-        let wait = timeout + self.below(timeout);
+        let wait = timeout + random_below(&mut self.rng, timeout);
         self.timers.set(Timer::Election, now + wait);
     }
 
@@ -201,7 +165,7 @@ impl Core {
             return self.reset_election(now);
         }
         let heartbeat = self.config.limits.heartbeat;
-        let wait = heartbeat / 2 + self.below(heartbeat * 2);
+        let wait = heartbeat / 2 + random_below(&mut self.rng, heartbeat * 2);
         self.timers.set(Timer::Election, now + wait);
     }
 
@@ -217,13 +181,8 @@ impl Core {
         let before = members.voters().filter(|voter| *voter > me && *voter != lost).count();
         let heartbeat = self.config.limits.heartbeat;
         let turn = heartbeat / 2 * u32::try_from(before).unwrap_or(u32::MAX);
-        let wait = turn + self.below(heartbeat / 4);
+        let wait = turn + random_below(&mut self.rng, heartbeat / 4);
         self.timers.set(Timer::Election, now + wait);
-    }
-
-    fn below(&mut self, bound: Duration) -> Duration {
-        let bound = u64::try_from(bound.as_nanos()).unwrap_or(u64::MAX).max(1);
-        Duration::from_nanos(self.rng.below(bound))
     }
 
     /// Whether a leader was heard within an election timeout.
@@ -232,23 +191,19 @@ impl Core {
         self.heard.is_some_and(|heard| now.since(heard) < timeout)
     }
 
+    /// Sends a message to the primary, if the service is a replica.
+    pub(crate) fn send_to_primary(&mut self, message: &Message, out: &mut Vec<Output>) {
+        if let Some(link) = self.service.primary_link() {
+            self.links.send(link, message, self.hard, out);
+        }
+    }
+
     /// Keeps the connections in line with the configuration: new members are dialled as soon as an
     /// entry names them, removed ones are left when that entry is committed.
     pub(crate) fn follow_members(&mut self, now: Time, out: &mut Vec<Output>) {
-        let (index, members) = self.log.configuration();
-        let is_committed = index <= self.log.committed();
-        if self.followed == (index, is_committed) {
-            return;
-        }
-        let members = Arc::clone(members);
-        if self.followed.0 != index {
-            let version = i64::try_from(index).unwrap_or(i64::MAX);
-            tell(trace::Ensemble::ConfigurationChanged { version }, out);
-        }
-        self.followed = (index, is_committed);
-        self.dial(&members, now, out);
-        if is_committed {
-            self.links.leave(&members, out);
+        let index = self.log.configuration().0;
+        if !self.links.is_following((index, index <= self.log.committed())) {
+            self.links.follow(index, roster(&self.log), now, out);
         }
     }
 
@@ -257,31 +212,18 @@ impl Core {
         if let Some(origin) = self.links.admission.take_origin()
             && self.log.set_origin(&origin, &mut self.journal, out)
         {
-            self.followed = (u64::MAX, false);
+            self.links.unfollow();
         }
     }
 
     /// Dials the members again whose time has come.
     pub(crate) fn redial(&mut self, now: Time, out: &mut Vec<Output>) {
-        let members = self.configuration();
-        self.dial(&members, now, out);
-    }
-
-    /// Dials the others, if this member belongs to the configuration. One that is to be added is
-    /// dialled by the members; one that was removed belongs to them until its removal is committed.
-    fn dial(&mut self, members: &Configuration, now: Time, out: &mut Vec<Output>) {
-        let (log, me) = (&self.log, self.config.me);
-        let index = log.configuration().0;
-        let belonged = || index > log.committed() && log.configuration_at(index - 1).is_member(me);
-        if members.is_member(me) || belonged() || self.links.admission.is_empty() {
-            self.links.dial(members, now, out);
-        } else {
-            self.links.forget_retries();
-        }
+        self.links.redial(roster(&self.log), now, out);
     }
 }
 
-/// Adds an event to the trace.
-pub(crate) fn tell(event: trace::Ensemble, out: &mut Vec<Output>) {
-    out.push(Output::Trace(Event::Ensemble(event)));
+fn roster(log: &Log) -> Roster<'_> {
+    let (index, members) = log.configuration();
+    let previous = (index > log.committed()).then(|| &**log.configuration_at(index - 1));
+    Roster { members, previous }
 }

@@ -6,17 +6,18 @@
 
 use crate::candidate::{Campaign, Candidate, Claim};
 use crate::config::{Config, Durable};
-use crate::core::{Core, Timer, tell};
+use crate::core::{Core, Timer};
 use crate::follower::{Append, Bad, Follower};
 use crate::frames::Message;
-use crate::leader::{Asker, Leader};
+use crate::leader::Leader;
 use crate::snapshot::Snapshot;
 use base::{Machine, NodeId, Rng, Time};
 use broadcast::{Addresses, Engine, Input, LinkId, Log, Output, View};
 use bytes::Bytes;
-use replication::{Admission, Corrupt, Next, PEERS, Persisted};
+use replication::{
+    Admission, Corrupt, LISTEN_RETRY, Next, PEERS, Persisted, ReadIndex, Reader, emit,
+};
 use std::collections::BTreeMap;
-use std::time::Duration;
 use trace::Ensemble as Event;
 
 /// The engine of one member. [The crate's page](crate) says how to host it.
@@ -132,8 +133,8 @@ impl Raft {
             core.timers.clear(Timer::Heartbeat);
             core.timers.clear(Timer::Transfer);
         }
-        core.say(View::WithoutQuorum, out);
-        if core.fetching.is_none() {
+        core.service.reset(out);
+        if !core.fetching.is_active() {
             core.reset_election(now);
         }
         self.role = Role::Follower(Follower::default());
@@ -142,14 +143,10 @@ impl Raft {
     /// Becomes a follower in a later term, of no leader yet.
     pub(crate) fn become_follower_in(&mut self, term: u64, now: Time, out: &mut Vec<Output>) {
         let reason = format!("term {term} has begun");
-        match &self.role {
-            Role::Leader(_) => {
-                tell(Event::SteppedDown { epoch: self.core.term.cast_signed(), reason }, out);
-            }
-            Role::Follower(Follower { leader: Some((leader, _)), .. }) => {
-                tell(Event::LeaderLost { leader: *leader, reason }, out);
-            }
-            Role::Follower(_) | Role::Candidate(_) | Role::Silent => {}
+        if let Role::Leader(_) = &self.role {
+            emit(Event::SteppedDown { epoch: self.core.term.cast_signed(), reason }, out);
+        } else {
+            self.core.service.report_leader_lost(reason, out);
         }
         self.core.enter_term(term, out);
         self.become_follower(now, out);
@@ -163,7 +160,7 @@ impl Raft {
         now: Time,
         out: &mut Vec<Output>,
     ) {
-        self.fetch_goes_on(link, now);
+        self.core.fetching.progressed(link, now);
         self.core.links.push(link, bytes);
         loop {
             let result = match self.core.links.next(link, now, &mut self.core.journal, out) {
@@ -200,10 +197,7 @@ impl Raft {
         now: Time,
         out: &mut Vec<Output>,
     ) {
-        self.core.links.flush(link, out);
-        out.push(Output::Close { link });
-        let peer = self.core.links.node(link);
-        tell(Event::LinkRefused { link: link.0, peer, reason: reason.clone() }, out);
+        self.core.links.refuse(link, reason.clone(), out);
         self.link_down(link, reason, now, out);
     }
 
@@ -225,7 +219,7 @@ impl Raft {
             && let Some(progress) = leader.peers.get_mut(&node)
         {
             progress.disconnected();
-            tell(Event::LearnerLost { learner: node, reason: reason.clone() }, out);
+            emit(Event::LearnerLost { learner: node, reason: reason.clone() }, out);
         }
         self.look_at_leader(reason, now, out);
     }
@@ -233,7 +227,7 @@ impl Raft {
     /// A member has connected anew, which closed its earlier connections: the leader's may be among
     /// them, or the one on which a state was coming.
     fn look_at_links(&mut self, now: Time, out: &mut Vec<Output>) {
-        if let Some(link) = self.core.fetching.as_ref().map(|fetching| fetching.link())
+        if let Some(link) = self.core.fetching.link()
             && !self.core.links.is_ready(link)
         {
             self.fetch_lost(link, now);
@@ -242,9 +236,7 @@ impl Raft {
     }
 
     fn look_at_leader(&mut self, reason: String, now: Time, out: &mut Vec<Output>) {
-        if let Role::Follower(Follower { leader: Some((_, link)), .. }) = &self.role
-            && !self.core.links.is_ready(*link)
-        {
+        if self.core.service.leader().is_some_and(|(_, link)| !self.core.links.is_ready(link)) {
             self.leader_lost(reason, now, out);
         }
     }
@@ -261,7 +253,7 @@ impl Raft {
         if !self.is_of_this_term(&message, link, now, out)? {
             return Ok(());
         }
-        if self.speaks_for_leader(&message) {
+        if message.is_from_leader() {
             self.hear_leader(from, link, now, out)?;
         }
         match message {
@@ -284,47 +276,29 @@ impl Raft {
             Message::HeartbeatResponse { round, .. } => self.heartbeat_answered(from, round, now),
             Message::Commit { commit, .. } => self.commit_upto(commit, out),
             Message::Snapshot { history, index, index_term: term, at, configuration, .. } => {
-                let snapshot = Snapshot { history, index, term, at, configuration };
-                self.fetch(link, snapshot, now, out)?;
+                let snapshot = Snapshot { index, term, at, configuration };
+                self.fetch(link, (history, snapshot), now, out)?;
             }
             Message::TimeoutNow { .. } => {
                 if self.may_campaign() {
                     self.campaign(Campaign::Transfer, now, out);
                 }
             }
-            Message::Read { number, level } => {
-                self.read(Asker::There(link, number), level, now, out);
+            Message::Read(ReadIndex::Request { number, level }) => {
+                self.read(Reader::Remote(link, number), level, now, out);
             }
-            Message::ReadResponse { number, at } => self.read_answered(link, number, at, out),
-            Message::Forward { letter, .. } => self.letter_came(from, link, letter, out),
-            Message::Touch { letter, .. } => self.touched(from, link, letter, out),
-            Message::Answer { behind, letter, .. } => self.answered(behind, letter, out),
-            Message::Hello { .. } | Message::Welcome { .. } => {
-                unreachable!("the connections greet by themselves")
+            Message::Read(ReadIndex::Response { number, at }) => {
+                self.core.service.read_answered(link, number, at, out);
             }
+            Message::Forward { letter, .. } => self.forwarded(from, link, letter, out),
+            Message::Touch { letter, .. } => self.core.service.touched(from, link, letter, out),
+            Message::Answer { behind, letter, .. } => {
+                self.core.service.queue_answer(behind, letter);
+                self.core.service.release_answers(self.core.log.committed(), out);
+            }
+            Message::Greeting(..) => unreachable!("the connections greet by themselves"),
         }
         Ok(())
-    }
-
-    fn speaks_for_leader(&self, message: &Message) -> bool {
-        match message {
-            Message::Append { .. }
-            | Message::Heartbeat { .. }
-            | Message::Commit { .. }
-            | Message::Snapshot { .. }
-            | Message::TimeoutNow { .. } => true,
-            Message::Hello { .. }
-            | Message::Welcome { .. }
-            | Message::Vote { .. }
-            | Message::VoteResponse { .. }
-            | Message::AppendResponse { .. }
-            | Message::HeartbeatResponse { .. }
-            | Message::Read { .. }
-            | Message::ReadResponse { .. }
-            | Message::Forward { .. }
-            | Message::Answer { .. }
-            | Message::Touch { .. } => false,
-        }
     }
 
     /// The rule of terms, which goes before everything else: says whether the message counts.
@@ -352,7 +326,7 @@ impl Raft {
         if let Message::Snapshot { .. } = message {
             return Err(format!("term {term} is over: {} has begun", self.core.term));
         }
-        if self.speaks_for_leader(message) {
+        if message.is_from_leader() {
             let (term, index) = (self.core.term, 0);
             let message = Message::AppendResponse { term, index, hint: Some((0, 0)) };
             let after = self.core.hard;
@@ -385,7 +359,7 @@ impl Raft {
     fn disk_failed(&mut self, out: &mut Vec<Output>) {
         self.role = Role::Silent;
         self.core.links.end(out);
-        self.core.say(View::Silent, out);
+        self.core.service.fail(out);
     }
 
     fn hear(&mut self, now: Time, input: Input, out: &mut Vec<Output>) {
@@ -393,17 +367,25 @@ impl Raft {
             Input::TimerExpired => self.expired(now, out),
             Input::Proposed(proposals) => self.propose(proposals, out),
             Input::ReadRequested { context, level } => {
-                self.read(Asker::Here(context), level, now, out);
+                self.read(Reader::Local(context), level, now, out);
             }
             Input::TransferRequested { to } => self.transfer(to, now, out),
-            Input::Forward { letter } => self.forward(letter, out),
+            Input::Forward { letter } => {
+                let term = self.core.term;
+                self.core.send_to_primary(&Message::Forward { term, letter }, out);
+            }
             Input::Answer { to, letter } => self.answer(to, letter, out),
-            Input::Heartbeat { link, letter } => self.touch(link, letter, out),
+            Input::Heartbeat { link, letter } => {
+                if self.core.service.follows(link) {
+                    let term = self.core.term;
+                    self.core.send_to_primary(&Message::Touch { term, letter }, out);
+                }
+            }
             Input::LinkUp { link, .. } => self.core.links.up::<Message>(link, now, out),
             Input::LinkDown { link, reason } => self.link_down(link, reason, now, out),
             Input::Received { link, bytes } => self.received(link, bytes, now, out),
             Input::ListenFailed { reason, .. } => {
-                tell(Event::ListenFailed { port: "peers", reason }, out);
+                emit(Event::ListenFailed { port: "peers", reason }, out);
                 self.core.timers.set(Timer::Listen, now + LISTEN_RETRY);
             }
             Input::Durable { upto } => {
@@ -413,7 +395,7 @@ impl Raft {
             Input::Checkpointed { at } => {
                 self.core.log.checkpointed(at, &mut self.core.journal, out);
             }
-            Input::SnapshotReceived { link } => self.snapshot_received(link),
+            Input::SnapshotReceived { link } => self.core.fetching.complete(link),
             Input::SnapshotInstalled { link, rest, .. } => {
                 self.snapshot_installed(link, rest, now, out);
             }
@@ -464,6 +446,3 @@ impl Engine for Raft {
         reads: broadcast::Reads::QuorumRound,
     };
 }
-
-/// How long to wait before a port is tried again that could not be opened.
-const LISTEN_RETRY: Duration = Duration::from_secs(1);

@@ -5,38 +5,25 @@
 //! member that does not vote follows in the same way (`non_voter`). Source: dissertation, sections
 //! 3.5 and 3.8.
 
-use crate::core::{Core, tell};
+use crate::core::Core;
 use crate::engine::{Raft, Role};
 use crate::frames::Message;
 use crate::log::{Entry, Payload};
-use base::{NodeId, Time, Zxid};
-use broadcast::{Context, Decision, LinkId, Output, ReadLevel, Refusal, View};
-use bytes::Bytes;
-use replication::Whole;
-use std::collections::{BTreeMap, VecDeque};
-use trace::{Ensemble as Event, SyncMethod};
+use base::{NodeId, Time};
+use broadcast::{LinkId, Output};
+use replication::emit;
+use trace::Ensemble as Event;
 
 /// What a follower knows. It forgets all of it when the leader or its connection is gone.
 #[derive(Clone, Debug, Default, Hash)]
 pub(crate) struct Follower {
-    /// The leader of this term, and the connection on which it sends; `None` until it is heard.
-    pub(crate) leader: Option<(NodeId, LinkId)>,
     /// The last index that was acknowledged on that connection.
     acknowledged: u64,
     /// Whether an `Append` came that is not fully acknowledged. One that brought nothing new is
     /// answered as well: the leader may wait for the answer to a probe.
     owes: bool,
-    /// The service's reads that the leader was asked about, by the number of the question.
-    reads: BTreeMap<u64, Context>,
-    /// Messages from the primary's service, oldest first, each with the index that must be
-    /// delivered before it.
-    letters: VecDeque<(u64, Bytes)>,
-    /// Whether this leader has sent a state in place of the log.
-    has_fetched: bool,
     /// Whether entries of this leader were ignored while an earlier leader's state was installed.
     has_ignored_entries: bool,
-    /// How far the log must be applied before the service may serve.
-    whole: Whole,
 }
 
 /// The fields of an `Append`, without its term.
@@ -51,25 +38,9 @@ pub(crate) struct Append {
 pub(crate) type Bad = String;
 
 impl Follower {
-    /// The leader's connection is gone.
-    pub(crate) fn leader_lost(&mut self) {
-        *self = Follower::default();
-    }
-
-    /// Drops the messages of the primary's service: a state is coming in place of the log, and what
-    /// they were waiting for will not be delivered one by one.
-    pub(crate) fn forget_letters(&mut self) {
-        self.letters.clear();
-    }
-
-    /// A state is installed in place of the log. Returns whether it came from the present leader.
-    pub(crate) fn installed(&mut self, link: LinkId) -> bool {
-        let is_leaders = self.leader.is_some_and(|(_, on)| on == link);
-        if is_leaders {
-            (self.acknowledged, self.owes, self.has_fetched) = (0, true, true);
-            self.whole = Whole::Fetched;
-        }
-        is_leaders
+    /// The leader's snapshot is installed, and must be acknowledged.
+    pub(crate) fn installed(&mut self) {
+        (self.acknowledged, self.owes) = (0, true);
     }
 }
 
@@ -85,36 +56,24 @@ impl Raft {
         now: Time,
         out: &mut Vec<Output>,
     ) -> Result<(), Bad> {
-        match &mut self.role {
-            Role::Follower(follower) => match follower.leader {
-                Some((leader, _)) if leader != from => {
-                    let (term, leader, from) = (self.core.term, leader.0, from.0);
-                    return Err(format!("{leader} leads term {term}, {from} says that it does"));
-                }
-                Some((_, on)) if on == link => {}
-                Some(_) => {
-                    // The leader begins anew on a new connection. Messages and reads on the old one
-                    // are lost, and the service must know that.
-                    let leader = Some((from, link));
-                    *follower = Follower { leader, ..Follower::default() };
-                    self.core.say(View::WithoutQuorum, out);
-                    self.begin_following(from, link, out);
-                }
-                None => {
-                    follower.leader = Some((from, link));
-                    self.begin_following(from, link, out);
-                }
-            },
-            Role::Candidate(_) => {
+        let term = self.core.term;
+        match (&self.role, self.core.service.leader()) {
+            (Role::Follower(_), Some((leader, _))) if leader != from => {
+                return Err(format!(
+                    "{} leads term {term}, {} says that it does",
+                    leader.0, from.0
+                ));
+            }
+            (Role::Follower(_), Some((_, on))) if on == link => {}
+            (Role::Follower(_), _) => self.begin_following(from, link, out),
+            (Role::Candidate(_), _) => {
                 self.become_follower(now, out);
-                self.set_leader(from, link);
                 self.begin_following(from, link, out);
             }
-            Role::Leader(_) => {
-                let (term, from) = (self.core.term, from.0);
-                return Err(format!("this member leads term {term}, {from} says that it does"));
+            (Role::Leader(_), _) => {
+                return Err(format!("this member leads term {term}, {} says that it does", from.0));
             }
-            Role::Silent => {}
+            (Role::Silent, _) => {}
         }
         (self.core.heard, self.core.search) = (Some(now), None);
         self.core.reset_election(now);
@@ -123,14 +82,10 @@ impl Raft {
 
     /// This leader brings the member up to date from now on.
     fn begin_following(&mut self, leader: NodeId, link: LinkId, out: &mut Vec<Output>) {
+        self.role = Role::Follower(Follower::default());
+        self.core.service.follow(leader, link, out);
         self.tell_last_committed(link, out);
-        tell(Event::EpochPromised { leader, epoch: self.core.term.cast_signed() }, out);
-    }
-
-    fn set_leader(&mut self, from: NodeId, link: LinkId) {
-        if let Role::Follower(follower) = &mut self.role {
-            follower.leader = Some((from, link));
-        }
+        emit(Event::EpochPromised { leader, epoch: self.core.term.cast_signed() }, out);
     }
 
     /// Takes entries from the leader, or answers from where it must send them.
@@ -145,7 +100,7 @@ impl Raft {
     ) -> Result<(), Bad> {
         let Role::Follower(follower) = &mut self.role else { return Ok(()) };
         let core = &mut self.core;
-        if core.fetching.is_some() {
+        if core.fetching.is_active() {
             follower.has_ignored_entries |= !append.entries.is_empty();
             return Ok(()); // nothing is logged behind a state that is to come
         }
@@ -154,7 +109,7 @@ impl Raft {
             return Err("its entries came while an earlier leader's state was installed".to_owned());
         }
         let Append { prev_index, prev_term, commit, entries } = append;
-        follower.whole.says(commit);
+        core.service.note_commit(commit);
         let committed = core.log.committed();
         if core.log.contradicts(prev_index, prev_term) {
             return Err(diverged(core, prev_index, out));
@@ -184,30 +139,10 @@ impl Raft {
     pub(crate) fn commit_upto(&mut self, commit: u64, out: &mut Vec<Output>) {
         let Role::Follower(_) = &self.role else { return };
         let upto = commit.min(self.core.matched);
-        if self.core.fetching.is_none() && upto > self.core.log.committed() {
+        if !self.core.fetching.is_active() && upto > self.core.log.committed() {
             self.core.log.commit(upto);
             self.core.log.deliver(&self.core.journal, out);
-            self.open_letters(out);
-        }
-    }
-
-    /// A message of the primary's service. It is handed over behind the entries that the service
-    /// had seen when it wrote it.
-    pub(crate) fn answered(&mut self, behind: u64, letter: Bytes, out: &mut Vec<Output>) {
-        if let (Role::Follower(follower), View::Replica { .. }) = (&mut self.role, self.core.view())
-        {
-            follower.letters.push_back((behind, letter));
-            self.open_letters(out);
-        }
-    }
-
-    fn open_letters(&mut self, out: &mut Vec<Output>) {
-        let Role::Follower(follower) = &mut self.role else { return };
-        let committed = self.core.log.committed();
-        while let Some((_, letter)) =
-            follower.letters.pop_front_if(|(behind, _)| *behind <= committed)
-        {
-            out.push(Output::Answered { letter });
+            self.core.service.release_answers(self.core.log.committed(), out);
         }
     }
 
@@ -219,17 +154,12 @@ impl Raft {
         beat: bool,
         out: &mut Vec<Output>,
     ) {
-        if let Role::Follower(follower) = &mut self.role {
-            follower.whole.says(commit);
-            follower.whole.heartbeat();
-        }
+        self.core.service.note_commit(commit);
         self.commit_upto(commit, out);
         let core = &mut self.core;
         let message = Message::HeartbeatResponse { term: core.term, round };
         core.links.send(link, &message, core.hard, out);
-        if beat && matches!(core.view(), View::Replica { .. }) {
-            out.push(Output::HeartbeatDue { link });
-        }
+        core.service.heartbeat(beat, out);
     }
 
     /// Acknowledges what has become durable, and lets the service begin once it has applied all
@@ -237,8 +167,8 @@ impl Raft {
     pub(crate) fn settle_follower(&mut self, out: &mut Vec<Output>) {
         let Role::Follower(follower) = &mut self.role else { return };
         let core = &mut self.core;
-        let Some((leader, link)) = follower.leader else { return };
-        if core.fetching.is_some() {
+        let Some((_, link)) = core.service.leader() else { return };
+        if core.fetching.is_active() {
             return;
         }
         let upto = core.matched.min(core.log.durable_index(&core.journal));
@@ -249,102 +179,28 @@ impl Raft {
             let message = Message::AppendResponse { term: core.term, index: upto, hint: None };
             core.links.send(link, &message, core.journal.durable, out);
         }
-        if follower.whole == Whole::Fetched {
-            core.reads_asked += 1;
-            let (number, level) = (core.reads_asked, ReadLevel::Linearizable);
-            core.links.send(link, &Message::Read { number, level }, core.hard, out);
-            follower.whole = Whole::Asked(number);
+        if core.service.primary_link().is_some() {
+            return;
         }
-        let (view, committed) = (View::Replica { primary: leader }, core.log.committed());
-        let is_whole = follower.whole.is_reached(committed, core.log.committed_at());
+        let position = (core.log.committed(), core.log.committed_at());
+        let is_whole = core.service.catch_up::<Message>(position, &mut core.links, core.hard, out);
         // Operators take a member that serves for one that votes. Older leaders readmit nobody.
-        let is_admitted = || core.votes || core.links.peer_votes(link).is_none();
-        let is_current = || core.log.term(committed) == Some(core.term);
-        if core.view() != view && is_whole && is_current() && is_admitted() {
-            let epoch = core.term.cast_signed();
-            let method = if follower.has_fetched { SyncMethod::Snap } else { SyncMethod::Diff };
-            tell(Event::Joined { leader, epoch, method }, out);
-            core.say(view, out);
+        let is_admitted = core.votes || core.links.peer_votes(link).is_none();
+        if is_whole && is_admitted && core.log.term(position.0) == Some(core.term) {
+            core.service.become_replica(core.term, out);
         }
     }
 
     /// The leader's connection is gone. Without leases this member need not hold to it any more.
     pub(crate) fn leader_lost(&mut self, reason: String, now: Time, out: &mut Vec<Output>) {
-        let Role::Follower(follower) = &mut self.role else { return };
-        let Some((leader, _)) = follower.leader else { return };
-        follower.leader_lost();
-        tell(Event::LeaderLost { leader, reason }, out);
-        self.core.say(View::WithoutQuorum, out);
+        let Some((leader, _)) = self.core.service.leader() else { return };
+        self.role = Role::Follower(Follower::default());
+        self.core.service.report_leader_lost(reason, out);
+        self.core.service.reset(out);
         if self.core.config.lease.is_none() {
             self.core.heard = None;
             self.core.hasten_election(leader, now);
         }
-    }
-
-    /// Sends a message of this member's service to the primary's.
-    pub(crate) fn forward(&mut self, letter: Bytes, out: &mut Vec<Output>) {
-        let term = self.core.term;
-        self.write(&Message::Forward { term, letter }, out);
-    }
-
-    /// Sends the primary's service what this member's service has heard, if the leader that asked
-    /// for it is still followed.
-    pub(crate) fn touch(&mut self, link: LinkId, letter: Bytes, out: &mut Vec<Output>) {
-        if let Role::Follower(Follower { leader: Some((_, on)), .. }) = &self.role
-            && *on == link
-        {
-            let term = self.core.term;
-            self.write(&Message::Touch { term, letter }, out);
-        }
-    }
-
-    fn write(&mut self, message: &Message, out: &mut Vec<Output>) {
-        if let Role::Follower(Follower { leader: Some((_, link)), .. }) = &self.role
-            && matches!(self.core.view(), View::Replica { .. })
-        {
-            let after = self.core.hard;
-            self.core.links.send(*link, message, after, out);
-        }
-    }
-
-    /// Asks the leader when a read of this member's service may run.
-    pub(crate) fn ask_leader(&mut self, context: Context, level: ReadLevel, out: &mut Vec<Output>) {
-        let serves = matches!(self.core.view(), View::Replica { .. });
-        if let Role::Follower(follower) = &mut self.role
-            && serves
-        {
-            self.core.reads_asked += 1;
-            let number = self.core.reads_asked;
-            follower.reads.insert(number, context);
-            return self.write(&Message::Read { number, level }, out);
-        }
-        let decision = Decision::Rejected(Refusal::NotPrimary);
-        out.push(Output::Outcome { context, decision });
-    }
-
-    /// The leader's answer to a question about a read.
-    pub(crate) fn read_answered(
-        &mut self,
-        link: LinkId,
-        number: u64,
-        at: Option<Zxid>,
-        out: &mut Vec<Output>,
-    ) {
-        let Role::Follower(follower) = &mut self.role else { return };
-        if follower.leader.is_none_or(|(_, on)| on != link) {
-            return; // an earlier leader's answer says nothing about the present one
-        }
-        if follower.whole.answered(number, at) {
-            return;
-        }
-        let Some(context) = follower.reads.remove(&number) else { return };
-        out.push(match at {
-            Some(at_least) => Output::ReadReady { context, at_least },
-            None => {
-                let decision = Decision::Rejected(Refusal::NotPrimary);
-                Output::Outcome { context, decision }
-            }
-        });
     }
 }
 
@@ -376,6 +232,6 @@ fn take(core: &mut Core, index: u64, entry: Entry, out: &mut Vec<Output>) -> Res
 
 /// The leader has another entry where this member has committed one. Stops this member.
 pub(crate) fn diverged(core: &mut Core, index: u64, out: &mut Vec<Output>) -> Bad {
-    core.say(View::WithoutQuorum, out);
+    core.service.suspend(out);
     replication::diverged(index, core.log.committed_at(), out)
 }

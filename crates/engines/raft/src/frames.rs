@@ -9,13 +9,10 @@ pub(crate) use message::Message;
 
 use crate::log::{ENTRY_OVERHEAD, Entry, Payload};
 use base::{Lsn, NodeId, Zxid};
-use broadcast::ReadLevel;
 use bytes::{BufMut, Bytes};
 pub(crate) use replication::frames::HEADER;
-use replication::frames::{
-    body, byte, bytes, flags, frame, frames, put_bytes, put_words, short_word, words,
-};
-use replication::{Configuration, Greeting, Message as _};
+use replication::frames::{byte, bytes, decode, flags, frame, put_bytes, put_words, rest, words};
+use replication::{Configuration, Greeting, Message as _, ReadIndex};
 
 impl replication::Message for Message {
     const VERSION: u16 = VERSION;
@@ -25,9 +22,7 @@ impl replication::Message for Message {
     }
 
     fn decode(frame: &Bytes) -> Result<Message, &'static str> {
-        let mut body = body(frame)?;
-        let message = read(frame, &mut body)?;
-        if body.is_empty() { Ok(message) } else { Err("it is longer than its fields") }
+        decode(frame, read)
     }
 
     fn is_asked(&self) -> bool {
@@ -35,43 +30,22 @@ impl replication::Message for Message {
     }
 
     fn hello(greeting: Greeting, to: NodeId) -> Message {
-        let Greeting { version, cluster, history, from } = greeting;
-        Message::Hello { version, cluster, history, from, to }
+        Message::Greeting(greeting, Some(to))
     }
 
     fn welcome(greeting: Greeting) -> Message {
-        let Greeting { version, cluster, history, from } = greeting;
-        Message::Welcome { version, cluster, history, from }
+        Message::Greeting(greeting, None)
     }
 
-    #[allow(clippy::wildcard_enum_match_arm)] // nothing else greets
     fn greeting(&self) -> Option<(Greeting, Option<NodeId>)> {
-        let (version, cluster, history, from, to) = match *self {
-            Message::Hello { version, cluster, history, from, to } => {
-                (version, cluster, history, from, Some(to))
-            }
-            Message::Welcome { version, cluster, history, from } => {
-                (version, cluster, history, from, None)
-            }
-            _ => return None,
-        };
-        Some((Greeting { version, cluster, history, from }, to))
+        if let Message::Greeting(greeting, to) = *self { Some((greeting, to)) } else { None }
     }
 }
 
 impl Message {
     fn put_body(&self, out: &mut Vec<u8>) {
         match self {
-            Message::Hello { version, cluster, history, from, to } => {
-                out.put_slice(&[HELLO, b'Q', b'R', b'A', b'F']);
-                out.put_u16_le(*version);
-                put_words(out, &[*cluster, *history, from.0, to.0]);
-            }
-            Message::Welcome { version, cluster, history, from } => {
-                out.put_u8(WELCOME);
-                out.put_u16_le(*version);
-                put_words(out, &[*cluster, *history, from.0]);
-            }
+            Message::Greeting(greeting, to) => greeting.put(*to, MAGIC, out),
             Message::Vote { term, last_index, last_term, pre, transfer } => {
                 out.put_slice(&[VOTE, u8::from(*pre) | u8::from(*transfer) << 1]);
                 put_words(out, &[*term, *last_index, *last_term]);
@@ -109,14 +83,7 @@ impl Message {
                 out.put_u8(TIMEOUT_NOW);
                 put_words(out, &[*term]);
             }
-            Message::Read { number, level } => {
-                out.put_slice(&[READ, u8::from(*level == ReadLevel::Linearizable)]);
-                put_words(out, &[*number]);
-            }
-            Message::ReadResponse { number, at } => {
-                out.put_slice(&[READ_RESPONSE, u8::from(at.is_some())]);
-                put_words(out, &[*number, at.unwrap_or_default().0.cast_unsigned()]);
-            }
+            Message::Read(read) => read.put([READ, READ_RESPONSE], out),
             Message::Forward { term, letter } => put_letter(out, FORWARD, *term, letter),
             Message::Answer { term, behind, letter } => {
                 out.put_u8(ANSWER);
@@ -153,11 +120,6 @@ pub(crate) fn put_append<'e>(
     }
 }
 
-/// The messages that these bytes hold, as far as they can be read.
-pub(crate) fn messages(bytes: &Bytes) -> Vec<Message> {
-    frames(bytes).filter_map(|frame| Message::decode(&frame).ok()).collect()
-}
-
 /// What frames say, for people.
 #[must_use]
 pub fn show(bytes: &Bytes) -> String {
@@ -168,7 +130,7 @@ pub fn show(bytes: &Bytes) -> String {
         let count = entries.len();
         format!("Append {term}: {count} behind {prev_index}/{prev_term}, commit {commit}; ")
     };
-    messages(bytes).into_iter().map(show).collect()
+    Message::decode_all(bytes).into_iter().map(show).collect()
 }
 
 /// What a frame says of the disk of its sender: it must be so by then.
@@ -182,28 +144,14 @@ pub enum Promise {
 
 /// The promises in these frames. Tests compare them with the sender's disk when the frames leave.
 #[must_use]
+#[allow(clippy::wildcard_enum_match_arm)] // no other message depends on the disk
 pub fn promises(bytes: &Bytes) -> Vec<Promise> {
     let promise = |message| match message {
         Message::VoteResponse { term, pre: false, granted: true } => Some(Promise::Vote(term)),
         Message::AppendResponse { index, hint: None, .. } => Some(Promise::Log(index)),
-        Message::VoteResponse { .. }
-        | Message::AppendResponse { .. }
-        | Message::Hello { .. }
-        | Message::Welcome { .. }
-        | Message::Vote { .. }
-        | Message::Append { .. }
-        | Message::Heartbeat { .. }
-        | Message::HeartbeatResponse { .. }
-        | Message::Commit { .. }
-        | Message::Snapshot { .. }
-        | Message::TimeoutNow { .. }
-        | Message::Read { .. }
-        | Message::ReadResponse { .. }
-        | Message::Forward { .. }
-        | Message::Answer { .. }
-        | Message::Touch { .. } => None,
+        _ => None,
     };
-    messages(bytes).into_iter().filter_map(promise).collect()
+    Message::decode_all(bytes).into_iter().filter_map(promise).collect()
 }
 
 fn put_letter(out: &mut Vec<u8>, kind: u8, term: u64, letter: &[u8]) {
@@ -216,18 +164,12 @@ fn put_letter(out: &mut Vec<u8>, kind: u8, term: u64, letter: &[u8]) {
 fn read(frame: &Bytes, body: &mut &[u8]) -> Result<Message, &'static str> {
     let kind = byte(body)?;
     Ok(match kind {
-        HELLO => {
-            *body = body.strip_prefix(b"QRAF").ok_or("it does not begin as Raft's peers do")?;
-            let version = short_word(body)?;
-            let [cluster, history, from, to] = words(body)?;
-            let (from, to) = (NodeId(from), NodeId(to));
-            Message::Hello { version, cluster, history, from, to }
+        Greeting::HELLO => {
+            *body = body.strip_prefix(&MAGIC).ok_or("it does not begin as Raft's peers do")?;
+            let (greeting, [to]) = (Greeting::read(body)?, words(body)?);
+            Message::Greeting(greeting, Some(NodeId(to)))
         }
-        WELCOME => {
-            let version = short_word(body)?;
-            let [cluster, history, from] = words(body)?;
-            Message::Welcome { version, cluster, history, from: NodeId(from) }
-        }
+        Greeting::WELCOME => Message::Greeting(Greeting::read(body)?, None),
         VOTE => {
             let flags = flags(body, 2)?;
             let [term, last_index, last_term] = words(body)?;
@@ -272,28 +214,19 @@ fn read(frame: &Bytes, body: &mut &[u8]) -> Result<Message, &'static str> {
             let [term] = words(body)?;
             Message::TimeoutNow { term }
         }
-        READ => {
-            let linearizable = flags(body, 1)? == 1;
-            let [number] = words(body)?;
-            let level = if linearizable { ReadLevel::Linearizable } else { ReadLevel::Proposed };
-            Message::Read { number, level }
-        }
-        READ_RESPONSE => {
-            let may = flags(body, 1)? == 1;
-            let [number, at] = words(body)?;
-            Message::ReadResponse { number, at: may.then_some(Zxid(at.cast_signed())) }
-        }
+        READ => Message::Read(ReadIndex::read_request(body)?),
+        READ_RESPONSE => Message::Read(ReadIndex::read_response(body)?),
         FORWARD => {
             let [term] = words(body)?;
-            Message::Forward { term, letter: frame.slice_ref(std::mem::take(body)) }
+            Message::Forward { term, letter: rest(frame, body) }
         }
         ANSWER => {
             let [term, behind] = words(body)?;
-            Message::Answer { term, behind, letter: frame.slice_ref(std::mem::take(body)) }
+            Message::Answer { term, behind, letter: rest(frame, body) }
         }
         TOUCH => {
             let [term] = words(body)?;
-            Message::Touch { term, letter: frame.slice_ref(std::mem::take(body)) }
+            Message::Touch { term, letter: rest(frame, body) }
         }
         _ => return Err("it is of no kind that there is"),
     })
@@ -328,8 +261,9 @@ pub(crate) const APPEND_OVERHEAD: usize = 1 + 4 * 8 + 2 * 8 + 1 + 4;
 /// Entries for which a decoder takes memory before it has seen them.
 const ENTRIES_AT_ONCE: usize = 1024;
 
-const HELLO: u8 = 1;
-const WELCOME: u8 = 2;
+/// The first bytes of a `Hello`, which identify the engine.
+const MAGIC: [u8; 4] = *b"QRAF";
+
 const VOTE: u8 = 3;
 const VOTE_RESPONSE: u8 = 4;
 const APPEND: u8 = 5;

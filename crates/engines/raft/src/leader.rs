@@ -13,19 +13,17 @@ mod reads;
 mod replication;
 mod transfer;
 
-use crate::core::{Core, Timer, tell};
+use crate::core::{Core, Timer};
 use crate::engine::{Raft, Role};
 use crate::frames::{APPEND_OVERHEAD, HEADER, Message};
 use crate::log::{Entry, Payload};
 use crate::progress::{Progress, Readmission};
-use ::replication::Reads;
+use ::replication::{LeadershipTransfer, Reads, emit, reject};
 use base::{NodeId, Time};
-use broadcast::{Decision, LinkId, Output, Proposal, Refusal, View};
+use broadcast::{LinkId, Output, Proposal, Refusal};
 use bytes::Bytes;
-pub(crate) use reads::Asker;
 use std::collections::BTreeMap;
 use trace::Ensemble as Event;
-use transfer::Transfer;
 
 /// What a leader knows. A new leadership begins with none of it.
 #[derive(Clone, Debug, Hash)]
@@ -35,20 +33,10 @@ pub(crate) struct Leader {
     /// The index of the leader's own first entry. Only when that is committed does the leader know
     /// what earlier leaders have committed.
     first: u64,
-    reads: Reads<Asker>,
-    /// The transfer of the leadership that is under way, if there is one.
-    transfer: Option<Transfer>,
-    /// Whether a member was told to stand for election in place of this one. That message can
-    /// arrive at any time in this term, and voters then elect the target although they hear this
-    /// leader: so there is no lease any more.
-    has_let_go: bool,
-    /// Whether the service was told that it is primary, and may propose.
-    is_primary: bool,
+    reads: Reads,
+    transfer: LeadershipTransfer,
     /// The members that voted for this leader, for the trace.
     supporters: Vec<NodeId>,
-    /// Messages from the services of replicas that came before this service was primary. It gets
-    /// them when it is.
-    early: Vec<(NodeId, LinkId, Bytes)>,
     /// Whether a transfer has failed, and the connections must end: see [`Raft::part_if_must`].
     must_part: bool,
     /// The entry whose configuration `peers` follows, and whether that entry was committed by then.
@@ -79,11 +67,8 @@ impl Raft {
             peers,
             first: last + 1,
             reads: Reads::default(),
-            transfer: None,
-            has_let_go: false,
-            is_primary: false,
+            transfer: LeadershipTransfer::default(),
             supporters,
-            early: Vec::new(),
             must_part: false,
             members,
             reviews_votes: true,
@@ -108,12 +93,12 @@ impl Raft {
             unreachable: voters.filter(is_cut_off).collect(),
             took_ms: u64::try_from(took).unwrap_or(u64::MAX),
         };
-        tell(decided, out);
+        emit(decided, out);
     }
 
     /// Stops leading, and stays in the term.
     pub(crate) fn step_down(&mut self, reason: String, now: Time, out: &mut Vec<Output>) {
-        tell(Event::SteppedDown { epoch: self.core.term.cast_signed(), reason }, out);
+        emit(Event::SteppedDown { epoch: self.core.term.cast_signed(), reason }, out);
         self.become_follower(now, out);
     }
 
@@ -121,10 +106,7 @@ impl Raft {
     pub(crate) fn propose(&mut self, proposals: Vec<Proposal>, out: &mut Vec<Output>) {
         for Proposal { context, at, item } in proposals {
             match self.refusal(at, &item) {
-                Some(refusal) => {
-                    let decision = Decision::Rejected(refusal);
-                    out.push(Output::Outcome { context, decision });
-                }
+                Some(refusal) => reject(context, refusal, out),
                 None => {
                     let core = &mut self.core;
                     let mut entry = Entry::new(core.term, at, Payload::Item(item));
@@ -136,20 +118,15 @@ impl Raft {
     }
 
     fn refusal(&self, at: base::Zxid, item: &Bytes) -> Option<Refusal> {
-        let Role::Leader(leader) = &self.role else {
-            let has_failed = matches!(self.role, Role::Silent);
-            return Some(if has_failed { Refusal::DiskFailed } else { Refusal::NotPrimary });
-        };
-        let (core, limits) = (&self.core, &self.core.config.limits);
-        if !leader.is_primary {
+        let core = &self.core;
+        if !core.service.is_primary() {
             return Some(Refusal::NotPrimary);
         }
         if at != core.log.last_at().next() {
             return Some(Refusal::OutOfOrder);
         }
-        let under_way = core.log.uncommitted_bytes();
-        let is_over = under_way > 0 && under_way + item.len() > limits.uncommitted_bytes_max;
-        if is_over || item.len() + APPEND_OVERHEAD + HEADER > limits.frame_size_max {
+        let uncommitted = core.log.uncommitted_bytes();
+        if core.config.limits.is_full(uncommitted, item.len(), APPEND_OVERHEAD + HEADER) {
             return Some(Refusal::Full);
         }
         if core.log.named(item).is_some() {
@@ -274,25 +251,16 @@ impl Raft {
     /// A message from a replica's service came. It waits until this member's service is primary.
     /// While the leadership is handed over it is dropped: its sender learns that from the new term,
     /// or from the loss of its connection.
-    pub(crate) fn letter_came(
+    pub(crate) fn forwarded(
         &mut self,
         node: NodeId,
         from: LinkId,
         letter: Bytes,
         out: &mut Vec<Output>,
     ) {
-        let Role::Leader(leader) = &mut self.role else { return };
-        if leader.is_primary {
-            out.push(Output::Forwarded { from, node, letter });
-        } else if leader.transfer.is_none() {
-            leader.early.push((node, from, letter));
-        }
-    }
-
-    /// A replica's service says what it has heard since the last heartbeat.
-    pub(crate) fn touched(&self, node: NodeId, from: LinkId, letter: Bytes, out: &mut Vec<Output>) {
-        if self.is_primary() {
-            out.push(Output::HeartbeatHeard { from, node, letter });
+        let Role::Leader(leader) = &self.role else { return };
+        if leader.transfer.target().is_none() {
+            self.core.service.forwarded(node, from, letter, out);
         }
     }
 
@@ -300,15 +268,11 @@ impl Raft {
     /// what this service has seen may not have reached the replica yet, and must be delivered there
     /// first.
     pub(crate) fn answer(&mut self, to: LinkId, letter: Bytes, out: &mut Vec<Output>) {
-        if self.is_primary() && self.core.links.is_ready(to) {
+        if self.core.service.is_primary() && self.core.links.is_ready(to) {
             let (term, behind) = (self.core.term, self.core.log.committed());
             let message = Message::Answer { term, behind, letter };
             self.core.links.send(to, &message, base::Lsn::ZERO, out);
         }
-    }
-
-    pub(crate) fn is_primary(&self) -> bool {
-        matches!(&self.role, Role::Leader(leader) if leader.is_primary)
     }
 }
 
@@ -326,20 +290,13 @@ impl Leader {
 
     /// Lets the service propose once the whole log is committed, which includes an entry of this
     /// term.
-    fn become_primary(&mut self, core: &mut Core, out: &mut Vec<Output>) {
+    fn become_primary(&self, core: &mut Core, out: &mut Vec<Output>) {
         let log = &core.log;
         let is_all_committed = log.committed() >= self.first && log.committed() == log.last_index();
-        if !self.is_primary && self.transfer.is_none() && is_all_committed {
-            self.is_primary = true;
-            let last = log.last_at();
+        if !core.service.is_primary() && self.transfer.target().is_none() && is_all_committed {
             let (epoch, supporters) = (core.term.cast_signed(), self.supporters.clone());
-            tell(Event::Established { epoch, supporters }, out);
-            core.say(View::Primary { last }, out);
-            for (node, from, letter) in self.early.drain(..) {
-                if core.links.is_ready(from) {
-                    out.push(Output::Forwarded { from, node, letter });
-                }
-            }
+            emit(Event::Established { epoch, supporters }, out);
+            core.service.become_primary(log.last_at(), &core.links, out);
         }
     }
 }

@@ -6,11 +6,10 @@
 //! has readmitted it (`leader::readmission`).
 
 use crate::candidate::Campaign;
-use crate::core::tell;
 use crate::engine::{Raft, Role};
+use crate::follower::Follower;
 use base::Time;
-use broadcast::{Output, View};
-use trace::Ensemble as Event;
+use broadcast::Output;
 
 impl Raft {
     /// Whether this member may stand for election: it is a voter, has not lost its disk, and is
@@ -24,7 +23,7 @@ impl Raft {
         let (index, now) = log.configuration();
         let voted = || index > log.committed() && log.configuration_at(index - 1).is_voter(me);
         let votes = now.is_voter(me) || voted();
-        votes && self.core.votes && self.core.fetching.is_none()
+        votes && self.core.votes && !self.core.fetching.is_active()
     }
 
     /// No leader was heard, or no election was won, within the election timeout.
@@ -32,10 +31,8 @@ impl Raft {
         match &mut self.role {
             Role::Leader(_) | Role::Silent => return,
             Role::Follower(follower) => {
-                if let Some((leader, _)) = follower.leader {
-                    tell(Event::LeaderLost { leader, reason: "it says nothing".to_owned() }, out);
-                }
-                follower.leader_lost();
+                *follower = Follower::default();
+                self.core.service.report_leader_lost("it says nothing".to_owned(), out);
             }
             Role::Candidate(_) => {}
         }
@@ -45,7 +42,7 @@ impl Raft {
             return self.campaign(if pre { Campaign::Pre } else { Campaign::Real }, now, out);
         }
         self.core.heard = None;
-        self.core.say(View::WithoutQuorum, out);
+        self.core.service.reset(out);
         self.core.reset_election(now);
     }
 }

@@ -3,7 +3,7 @@
 use crate::engine::{Raft, Role as Doing};
 use crate::progress::Replication;
 use base::{NodeId, Zxid};
-use broadcast::{LinkId, Output, View};
+use broadcast::{LinkId, Output};
 use replication::{Configuration, Profile, Relations};
 use std::collections::BTreeMap;
 
@@ -74,7 +74,7 @@ impl Raft {
         Status {
             role,
             leader: self.leader(),
-            serving: matches!(core.view(), View::Primary { .. } | View::Replica { .. }),
+            serving: core.service.is_serving(),
             term: core.term,
             vote: core.vote,
             last_index: core.log.last_index(),
@@ -90,7 +90,7 @@ impl Raft {
     #[must_use]
     pub fn leader(&self) -> Option<NodeId> {
         match &self.role {
-            Doing::Follower(follower) => follower.leader.map(|(node, _)| node),
+            Doing::Follower(_) => self.core.service.leader().map(|(node, _)| node),
             Doing::Leader(_) => Some(self.core.me()),
             Doing::Candidate(_) | Doing::Silent => None,
         }
@@ -140,6 +140,8 @@ impl Raft {
     #[must_use]
     pub fn may_reconfigure(&self) -> bool {
         let (index, configuration) = self.core.log.configuration();
-        self.is_primary() && !configuration.is_joint() && index <= self.core.log.committed()
+        self.core.service.is_primary()
+            && !configuration.is_joint()
+            && index <= self.core.log.committed()
     }
 }

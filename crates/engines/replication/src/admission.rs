@@ -35,7 +35,7 @@ use files::Files;
 use starts::Starts;
 use std::collections::BTreeMap;
 use std::time::Duration;
-use trace::{Event, Notice};
+use trace::Notice;
 
 /// The latest introduction of each connected member.
 pub(crate) type Peers<'a> = BTreeMap<NodeId, &'a Introduction>;
@@ -458,7 +458,7 @@ pub fn founding_registers(me: NodeId, random: u64) -> Vec<(&'static str, i64)> {
 }
 
 fn notify(notice: Notice, out: &mut Vec<Output>) {
-    out.push(Output::Trace(Event::Ensemble(trace::Ensemble::Notice(notice))));
+    crate::emit(trace::Ensemble::Notice(notice), out);
 }
 
 /// For so many election timeouts a quorum of empty members waits for the other voters.

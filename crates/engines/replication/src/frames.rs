@@ -50,6 +50,26 @@ pub fn body(frame: &Bytes) -> Result<&[u8], &'static str> {
     if crc32c(body) == crc { Ok(body) } else { Err("its checksum does not match") }
 }
 
+/// Decodes a frame with `read`, which must consume the whole body.
+///
+/// # Errors
+/// If the checksum is wrong, `read` fails, or bytes are left over.
+#[inline]
+pub fn decode<M>(
+    frame: &Bytes,
+    read: impl FnOnce(&Bytes, &mut &[u8]) -> Result<M, &'static str>,
+) -> Result<M, &'static str> {
+    let mut body = body(frame)?;
+    let message = read(frame, &mut body)?;
+    if body.is_empty() { Ok(message) } else { Err("it is longer than its fields") }
+}
+
+/// Takes the rest of the body as a slice of the frame, without copying.
+#[inline]
+pub fn rest(frame: &Bytes, body: &mut &[u8]) -> Bytes {
+    frame.slice_ref(std::mem::take(body))
+}
+
 /// Cuts bytes into frames, as far as they are whole.
 pub fn frames(bytes: &Bytes) -> impl Iterator<Item = Bytes> {
     let mut rest = bytes.clone();
@@ -118,8 +138,8 @@ pub fn short_word(body: &mut &[u8]) -> Result<u16, &'static str> {
 #[inline]
 pub fn bytes<'b>(body: &mut &'b [u8]) -> Result<&'b [u8], &'static str> {
     let len = body.try_get_u32_le().map_err(short)? as usize;
-    let (bytes, rest) = body.split_at_checked(len).ok_or(SHORT)?;
-    *body = rest;
+    let (bytes, tail) = body.split_at_checked(len).ok_or(SHORT)?;
+    *body = tail;
     Ok(bytes)
 }
 

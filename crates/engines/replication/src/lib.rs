@@ -4,7 +4,9 @@
 //! - [`Admission`]: the identity of the ensemble, and whether a member's vote counts.
 //! - [`Limits`]: times and sizes.
 //! - [`Links`]: the connections, from the greeting to the frames of the engine ([`frames`]).
-//! - [`Reads`]: when a leader may answer a read, and [`Whole`]: when a follower may.
+//! - [`Service`]: the service's view, request forwarding and the reads of a follower.
+//! - [`Reads`]: when a leader may answer a read.
+//! - [`Fetching`] and [`LeadershipTransfer`]: snapshot and leadership transfers in progress.
 //! - [`log`]: entries in memory and on the disk, for engines whose log has one writer at a time.
 //! - [`Persisted`], [`Marks`] and [`in_force()`]: the journal's numbers, and where a log begins.
 //! - [`Window`]: what a follower was sent and has not answered yet.
@@ -14,19 +16,22 @@
 mod admission;
 mod configuration;
 mod corrupt;
-mod decline;
 pub mod frames;
 mod identity;
 mod in_force;
 mod introduction;
+mod leadership_transfer;
 mod limits;
 mod links;
 pub mod log;
 mod marks;
+mod outputs;
 mod persisted;
 mod reads;
 mod retention;
 mod search;
+mod service;
+mod state_transfer;
 mod whole;
 mod window;
 
@@ -34,15 +39,17 @@ pub use admission::{Admission, LOST, Profile, founding_registers};
 pub use broadcast::{Difference, Relations};
 pub use configuration::{Configuration, ConfigurationError, MEMBERS_MAX};
 pub use corrupt::{Corrupt, diverged};
-pub use decline::decline;
 pub use in_force::{InForce, in_force};
 pub use introduction::{Note, reread_control};
-pub use limits::{Lease, Limits};
-pub use links::{Greeting, Links, Message, Next, PEERS, Patience};
+pub use leadership_transfer::LeadershipTransfer;
+pub use limits::{Lease, Limits, random_below};
+pub use links::{Greeting, LISTEN_RETRY, Links, Message, Next, PEERS, Patience, Roster};
 pub use marks::Marks;
-pub use persisted::Persisted;
-pub use reads::{Reads, Standing};
+pub use outputs::{decline, emit, reject};
+pub use persisted::{History, Persisted};
+pub use reads::{ReadIndex, Reader, Reads, Standing};
 pub use retention::Retention;
 pub use search::Search;
-pub use whole::Whole;
+pub use service::Service;
+pub use state_transfer::Fetching;
 pub use window::Window;

@@ -11,6 +11,7 @@
 
 use crate::links::Patience;
 use crate::retention::Retention;
+use base::Rng;
 use std::time::Duration;
 
 /// How far clocks may differ in speed, on which lease reads rest.
@@ -88,6 +89,15 @@ pub struct Limits {
 }
 
 impl Limits {
+    /// Whether a leader with `uncommitted` bytes in flight must refuse an item of `size` bytes, to
+    /// which a frame adds `overhead`.
+    #[must_use]
+    #[inline]
+    pub fn is_full(&self, uncommitted: usize, size: usize, overhead: usize) -> bool {
+        let is_over = uncommitted > 0 && uncommitted + size > self.uncommitted_bytes_max;
+        is_over || size + overhead > self.frame_size_max
+    }
+
     /// Which delivered entries a log keeps in memory.
     #[must_use]
     pub fn retention(&self) -> Retention {
@@ -119,4 +129,9 @@ impl Default for Limits {
             recent_bytes: 64 << 20,
         }
     }
+}
+
+/// Draws a duration below `bound`, uniformly.
+pub fn random_below(rng: &mut Rng, bound: Duration) -> Duration {
+    Duration::from_nanos(rng.below(u64::try_from(bound.as_nanos()).unwrap_or(u64::MAX).max(1)))
 }

@@ -7,14 +7,18 @@
 //! that was expected, or sends what cannot be read.
 
 mod greeting;
+mod members;
 mod standing;
 
 pub use greeting::Greeting;
+pub use members::Roster;
 
 use crate::admission::{Admission, Effects};
 use crate::configuration::Configuration;
-use crate::frames::frame_len;
+use crate::frames::{frame_len, frames};
 use crate::introduction::{Control, Introduction, Note};
+use crate::limits::random_below;
+use crate::outputs::emit;
 use crate::persisted::Persisted;
 use base::{Lsn, NodeId, Rng, Time};
 use broadcast::{Addresses, Channel, Inbound, LinkId, Output};
@@ -24,6 +28,8 @@ use std::time::Duration;
 
 /// The one port of a member: all messages between members go there.
 pub const PEERS: Channel = Channel(0);
+/// How long a member waits before it retries a port that it could not bind.
+pub const LISTEN_RETRY: Duration = Duration::from_secs(1);
 
 /// The messages of an engine, two of which are greetings.
 pub trait Message: Sized {
@@ -51,6 +57,18 @@ pub trait Message: Sized {
 
     /// What a greeting says, and whom a first one looks for; `None` for all other messages.
     fn greeting(&self) -> Option<(Greeting, Option<NodeId>)>;
+
+    /// Encodes the message as a frame of its own.
+    fn to_frame(&self) -> Bytes {
+        let mut bytes = Vec::new();
+        self.put(&mut bytes);
+        bytes.into()
+    }
+
+    /// Decodes all complete frames in `bytes`, and skips those that are not messages of the engine.
+    fn decode_all(bytes: &Bytes) -> Vec<Self> {
+        frames(bytes).filter_map(|frame| Self::decode(&frame).ok()).collect()
+    }
 }
 
 /// How long members wait for each other, and what they take.
@@ -141,6 +159,8 @@ pub struct Links {
     /// map or in `retry`, never in both.
     dialled: BTreeMap<NodeId, LinkId>,
     has_dialled_all: bool,
+    /// The log index of the configuration that the connections follow, and whether it is final.
+    followed: Option<(u64, bool)>,
     /// When members are dialled again that could not be reached, or whose connection broke.
     retry: BTreeMap<NodeId, Time>,
     /// The number of the last connection that was dialled.
@@ -157,6 +177,7 @@ impl Links {
         let (history, numbers, is_unsent) = (0, 0, false);
         Links {
             has_dialled_all: false,
+            followed: None,
             me,
             cluster,
             history,
@@ -261,10 +282,16 @@ impl Links {
             self.has_dialled_all = false;
             self.note_unanswered(node, &link);
             let retry = self.patience.connect_retry;
-            let wait = rng.below(u64::try_from(retry.as_nanos()).unwrap_or(u64::MAX).max(1));
-            self.retry.insert(node, now + retry + Duration::from_nanos(wait));
+            self.retry.insert(node, now + retry + random_below(rng, retry));
         }
         (link.stage == Stage::Ready).then_some((node, is_dialled))
+    }
+
+    /// Closes a connection and reports why. The engine then handles it like any lost connection.
+    pub fn refuse(&mut self, id: LinkId, reason: String, out: &mut Vec<Output>) {
+        self.flush(id, out);
+        out.push(Output::Close { link: id });
+        emit(trace::Ensemble::LinkRefused { link: id.0, peer: self.node(id), reason }, out);
     }
 
     /// Closes a connection after all that was sent on it, and does not dial again.

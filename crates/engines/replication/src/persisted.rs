@@ -21,4 +21,33 @@ impl Persisted {
         out.push(Output::Persist { lsn: self.lsn, record });
         self.lsn
     }
+
+    /// Has the host write a register.
+    pub fn set(&mut self, name: &'static str, value: u64, out: &mut Vec<Output>) -> Lsn {
+        self.persist(Record::Register { name, value: value.cast_signed() }, out)
+    }
+}
+
+/// Identifies the imported state that a log began with; 0 if the log began empty.
+#[derive(Clone, Copy, Debug, Hash)]
+pub struct History(pub u64);
+
+impl History {
+    /// The register that stores the history.
+    pub const REGISTER: &str = "history";
+
+    /// The value of [`Greeting::history`](crate::Greeting::history) for a log that ends at `last`.
+    #[must_use]
+    #[inline]
+    pub fn announced(self, last: u64) -> u64 {
+        if self.0 == 0 { u64::from(last > 0) } else { self.0 }
+    }
+
+    /// Permanently adopts the history that the sender of a snapshot has announced.
+    pub fn adopt(&mut self, history: u64, journal: &mut Persisted, out: &mut Vec<Output>) {
+        if history > 1 && self.0 != history {
+            self.0 = history;
+            journal.set(History::REGISTER, history, out);
+        }
+    }
 }

@@ -17,23 +17,28 @@
 //!
 //! Source: Ongaro, "Consensus: bridging theory and practice", 2014, section 6.4.
 
-use base::{Time, Zxid};
+use crate::frames::{flags, put_words, words};
+use crate::links::{Links, Message};
+use base::{Lsn, Time, Zxid};
+use broadcast::{Context, LinkId, Output, ReadLevel};
 use std::collections::VecDeque;
 use std::time::Duration;
 
 /// The reads that are not answered yet, each in the queue of what it waits for, and the rounds of
-/// heartbeats. `A` says who gets the answer. Invariant: answered <= round, and each queue is in the
+/// heartbeats. Invariant: answered <= round, and each queue is in the
 /// order in which it will empty.
-#[derive(Clone, Debug, Hash)]
-pub struct Reads<A> {
+#[derive(Clone, Debug, Default, Hash)]
+pub struct Reads {
     /// Linearizable reads that wait until an entry of this leader is committed.
-    early: VecDeque<A>,
+    early: VecDeque<Reader>,
     /// Reads that must see what was proposed: they wait until this index is committed, and are then
     /// linearizable ones.
-    proposed: VecDeque<(A, u64)>,
+    proposed: VecDeque<(Reader, u64)>,
     /// Linearizable reads that wait until a quorum has answered this round, with the zxid that was
     /// committed when they arrived.
-    rounds: VecDeque<(A, Zxid, u64)>,
+    rounds: VecDeque<(Reader, Zxid, u64)>,
+    /// Confirmed reads, until [`Reads::respond`] is called for the same input.
+    ready: Vec<(Reader, Zxid)>,
     /// The last round that was sent; each heartbeat is one.
     round: u64,
     /// The last round that was sent because reads waited for it. The next such one begins when this
@@ -60,23 +65,76 @@ pub struct Standing {
     pub lease: Option<Duration>,
 }
 
-impl<A> Default for Reads<A> {
-    fn default() -> Self {
-        Reads {
-            early: VecDeque::new(),
-            proposed: VecDeque::new(),
-            rounds: VecDeque::new(),
-            round: 0,
-            for_reads: 0,
-            answered: 0,
-            confirmed: None,
-            began: VecDeque::new(),
+/// The origin of a read, which gets the response.
+#[derive(Clone, Copy, Debug, Hash)]
+pub enum Reader {
+    /// This member's service.
+    Local(Context),
+    /// The follower on this connection, with the number of its request.
+    Remote(LinkId, u64),
+}
+
+/// The messages by which a follower learns when a read may run. They carry no term or ballot, and
+/// are valid on their connection only.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ReadIndex {
+    /// From a follower to its leader: for a read of its service, or once after a snapshot.
+    Request {
+        /// Identifies the request; never reused.
+        number: u64,
+        /// Which writes the read must see.
+        level: ReadLevel,
+    },
+    /// From the leader, once it has confirmed that it still leads.
+    Response {
+        /// The number of the request.
+        number: u64,
+        /// The read may run once this zxid is applied; `None` if the sender does not lead.
+        at: Option<Zxid>,
+    },
+}
+
+impl ReadIndex {
+    /// Appends the message, with the engine's frame kinds for a request and a response.
+    #[inline]
+    pub fn put(&self, [request, response]: [u8; 2], out: &mut Vec<u8>) {
+        match *self {
+            ReadIndex::Request { number, level } => {
+                out.extend([request, u8::from(level == ReadLevel::Linearizable)]);
+                put_words(out, &[number]);
+            }
+            ReadIndex::Response { number, at } => {
+                out.extend([response, u8::from(at.is_some())]);
+                put_words(out, &[number, at.unwrap_or_default().0.cast_unsigned()]);
+            }
         }
+    }
+
+    /// Reads the fields of a request.
+    ///
+    /// # Errors
+    /// If they are malformed.
+    #[inline]
+    pub fn read_request(body: &mut &[u8]) -> Result<ReadIndex, &'static str> {
+        let (is_linearizable, [number]) = (flags(body, 1)? == 1, words(body)?);
+        let level = if is_linearizable { ReadLevel::Linearizable } else { ReadLevel::Proposed };
+        Ok(ReadIndex::Request { number, level })
+    }
+
+    /// Reads the fields of a response.
+    ///
+    /// # Errors
+    /// If they are malformed.
+    #[inline]
+    pub fn read_response(body: &mut &[u8]) -> Result<ReadIndex, &'static str> {
+        let (is_leader, [number, at]) = (flags(body, 1)? == 1, words(body)?);
+        Ok(ReadIndex::Response { number, at: is_leader.then_some(Zxid(at.cast_signed())) })
     }
 }
 
-impl<A> Reads<A> {
+impl Reads {
     /// A round of heartbeats is sent; returns its number.
+    #[inline]
     pub fn begin_round(&mut self, now: Time) -> u64 {
         self.round += 1;
         self.began.push_back((self.round, now));
@@ -88,54 +146,57 @@ impl<A> Reads<A> {
 
     /// The last round that was sent.
     #[must_use]
+    #[inline]
     pub fn round(&self) -> u64 {
         self.round
     }
 
     /// Takes a read that must see all that is proposed, which is everything up to this index.
-    pub fn ask_behind(&mut self, asker: A, index: u64) {
+    pub fn ask_behind(&mut self, asker: Reader, index: u64) {
         self.proposed.push_back((asker, index));
     }
 
-    /// Takes a linearizable read. With a lease it is `ready` at once.
-    pub fn ask(&mut self, asker: A, standing: &Standing, now: Time, ready: &mut Vec<(A, Zxid)>) {
+    /// Takes a linearizable read. With a lease it is confirmed at once.
+    pub fn ask(&mut self, asker: Reader, standing: &Standing, now: Time) {
         if standing.committed < standing.first {
             return self.early.push_back(asker);
         }
         let holds = |began: Time| standing.lease.is_some_and(|lasts| now.since(began) < lasts);
         if self.confirmed.is_some_and(holds) {
-            return ready.push((asker, standing.at));
+            return self.ready.push((asker, standing.at));
         }
         self.rounds.push_back((asker, standing.at, self.round + 1));
     }
 
     /// Lets reads go on that waited for something to be committed.
-    pub fn settle(&mut self, standing: &Standing, now: Time, ready: &mut Vec<(A, Zxid)>) {
+    pub fn settle(&mut self, standing: &Standing, now: Time) {
         if standing.committed >= standing.first {
             for asker in std::mem::take(&mut self.early) {
-                self.ask(asker, standing, now, ready);
+                self.ask(asker, standing, now);
             }
         }
         let committed = standing.committed;
         while let Some((asker, _)) = self.proposed.pop_front_if(|(_, index)| *index <= committed) {
-            self.ask(asker, standing, now, ready);
+            self.ask(asker, standing, now);
         }
     }
 
     /// Whether no read waits, and every round is answered.
     #[must_use]
+    #[inline]
     pub fn is_empty(&self) -> bool {
         self.is_idle() && self.early.is_empty() && self.proposed.is_empty()
     }
 
     /// Whether nobody waits for an answer to a round.
     #[must_use]
+    #[inline]
     pub fn is_idle(&self) -> bool {
         self.began.is_empty() && self.rounds.is_empty()
     }
 
     /// A quorum has answered everything up to this round.
-    pub fn answered(&mut self, round: u64, ready: &mut Vec<(A, Zxid)>) {
+    pub fn answered(&mut self, round: u64) {
         self.answered = self.answered.max(round);
         let answered = self.answered;
         while let Some((_, began)) = self.began.pop_front_if(|(round, _)| *round <= answered) {
@@ -144,12 +205,30 @@ impl<A> Reads<A> {
         while let Some((asker, at, _)) =
             self.rounds.pop_front_if(|(_, _, round)| *round <= answered)
         {
-            ready.push((asker, at));
+            self.ready.push((asker, at));
+        }
+    }
+
+    /// Responds to the reads that are confirmed.
+    pub fn respond<M: Message + From<ReadIndex>>(
+        &mut self,
+        links: &mut Links,
+        out: &mut Vec<Output>,
+    ) {
+        for (asker, at) in self.ready.drain(..) {
+            match asker {
+                Reader::Local(context) => out.push(Output::ReadReady { context, at_least: at }),
+                Reader::Remote(link, number) => {
+                    let response = ReadIndex::Response { number, at: Some(at) };
+                    links.send(link, &M::from(response), Lsn::ZERO, out);
+                }
+            }
         }
     }
 
     /// Whether a round must begin now for the reads that wait. It is then to be sent, and the next
     /// one for reads waits for its answer.
+    #[inline]
     pub fn wants_round(&mut self) -> bool {
         let waits = self.rounds.back().is_some_and(|(_, _, round)| *round > self.round);
         let begins = waits && self.for_reads <= self.answered;

@@ -28,4 +28,13 @@ impl Search {
         self.says_at = lasts * 2;
         Some(lasts)
     }
+
+    /// Starts or continues a search. Returns its duration in milliseconds if a report is due.
+    pub fn poll(search: &mut Option<Search>, now: Time, election_timeout: Duration) -> Option<u64> {
+        let search = search.get_or_insert(Search::new(now, election_timeout * QUIET_TIMEOUTS));
+        Some(u64::try_from(search.is_due(now)?.as_millis()).unwrap_or(u64::MAX))
+    }
 }
+
+/// This many election timeouts without a leader are not unusual, and are not reported.
+const QUIET_TIMEOUTS: u32 = 4;

@@ -8,7 +8,7 @@ use base::Zxid;
 /// How far the service must be. After a state has come: `Fetched`, then `Asked`, then `At`; or
 /// `Refused`, and again `Fetched` with the next heartbeat.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub enum Whole {
+pub(crate) enum Whole {
     /// The state is this member's own, and the leader has not said yet how far it has committed.
     /// The first such index will do, since the state holds nothing that is not committed.
     #[default]
@@ -28,21 +28,22 @@ pub enum Whole {
 
 impl Whole {
     /// The leader says how far it has committed.
-    pub fn says(&mut self, commit: u64) {
+    #[inline]
+    pub(crate) fn says(&mut self, commit: u64) {
         if *self == Whole::Unheard {
             *self = Whole::From(commit);
         }
     }
 
     /// A heartbeat came: a leader that could not answer may be able to now.
-    pub fn heartbeat(&mut self) {
+    pub(crate) fn heartbeat(&mut self) {
         if *self == Whole::Refused {
             *self = Whole::Fetched;
         }
     }
 
     /// Takes the leader's answer if it is that to the last question. Returns whether it was.
-    pub fn answered(&mut self, number: u64, at: Option<Zxid>) -> bool {
+    pub(crate) fn answered(&mut self, number: u64, at: Option<Zxid>) -> bool {
         let is_it = *self == Whole::Asked(number);
         if is_it {
             *self = at.map_or(Whole::Refused, Whole::At);
@@ -51,8 +52,7 @@ impl Whole {
     }
 
     /// Whether a member that has delivered everything up to here may serve.
-    #[must_use]
-    pub fn is_reached(&self, committed: u64, committed_at: Zxid) -> bool {
+    pub(crate) fn is_reached(&self, committed: u64, committed_at: Zxid) -> bool {
         match self {
             Whole::From(from) => *from <= committed,
             Whole::At(place) => *place <= committed_at,

@@ -1,6 +1,6 @@
 //! Codecs: round trips, cut frames, flipped bits.
 
-use super::{accept_frame, messages};
+use super::accept_frame;
 use crate::Ballot;
 use crate::election::Reach;
 use crate::log::{Mark, Place};
@@ -12,7 +12,7 @@ use base::{NodeId, Rng, Zxid};
 use broadcast::ReadLevel;
 use bytes::Bytes;
 use replication::frames::{HEADER, frame, frame_len};
-use replication::{Configuration, MEMBERS_MAX, Message as _};
+use replication::{Configuration, Greeting, MEMBERS_MAX, Message as _, ReadIndex};
 
 const BALLOT: Ballot = Ballot { round: 9, node: NodeId(3) };
 
@@ -41,8 +41,11 @@ fn all() -> Vec<Message> {
     let letter = Bytes::from_static(b"a letter");
     let void = Mark { slot: 8, place: Place { at: Zxid(6), origin: None } };
     vec![
-        Message::Hello { version: 1, cluster: 7, history: 6, from: NodeId(1), to: NodeId(2) },
-        Message::Welcome { version: 1, cluster: 7, history: 6, from: NodeId(2) },
+        Message::Greeting(
+            Greeting { version: 1, cluster: 7, history: 6, from: NodeId(1) },
+            Some(NodeId(2)),
+        ),
+        Message::Greeting(Greeting { version: 1, cluster: 7, history: 6, from: NodeId(2) }, None),
         Message::Reach(reach.clone()),
         Message::Reach(Reach::default()),
         Message::ReachBack(reach),
@@ -64,31 +67,25 @@ fn all() -> Vec<Message> {
         Message::State { ballot, begin: Box::new(begin()) },
         Message::State { ballot, begin: Box::new(Begin { mark: void, ..begin() }) },
         Message::HandOver { ballot },
-        Message::Read { number: 3, level: ReadLevel::Proposed },
-        Message::Read { number: 3, level: ReadLevel::Linearizable },
-        Message::ReadAnswer { number: 3, at: Some(Zxid(5)) },
-        Message::ReadAnswer { number: 3, at: None },
+        Message::Read(ReadIndex::Request { number: 3, level: ReadLevel::Proposed }),
+        Message::Read(ReadIndex::Request { number: 3, level: ReadLevel::Linearizable }),
+        Message::Read(ReadIndex::Response { number: 3, at: Some(Zxid(5)) }),
+        Message::Read(ReadIndex::Response { number: 3, at: None }),
         Message::Forward { ballot, letter: letter.clone() },
         Message::Answer { ballot, behind: 7, letter: letter.clone() },
         Message::Touch { ballot, letter },
     ]
 }
 
-fn framed(message: &Message) -> Bytes {
-    let mut bytes = Vec::new();
-    message.put(&mut bytes);
-    bytes.into()
-}
-
 #[test]
 fn every_message_comes_out_as_it_went_in_alone_and_among_others() {
     for message in all() {
-        let bytes = framed(&message);
+        let bytes = message.to_frame();
         assert_eq!(frame_len(&bytes, 1000), Ok(Some(bytes.len())));
         assert_eq!(Message::decode(&bytes).as_ref(), Ok(&message));
     }
-    let stream: Vec<u8> = all().iter().flat_map(|message| framed(message).to_vec()).collect();
-    assert_eq!(messages(&stream.into()), all());
+    let stream: Vec<u8> = all().iter().flat_map(|message| message.to_frame().to_vec()).collect();
+    assert_eq!(Message::decode_all(&stream.into()), all());
 }
 
 #[test]
@@ -103,7 +100,7 @@ fn the_leaders_frame_is_an_accept_and_holds_the_run_for_the_journals() {
 #[test]
 fn cut_frames_and_flipped_bits_are_found() {
     for message in all() {
-        let bytes = framed(&message);
+        let bytes = message.to_frame();
         for bit in 32..bytes.len() * 8 {
             let mut wrong = bytes.to_vec();
             wrong[bit / 8] ^= 1 << (bit % 8);
@@ -121,7 +118,7 @@ fn whatever_is_read_under_a_good_checksum_says_the_same_again() {
     let (mut rng, all) = (Rng::new(1), all());
     let (mut read, mut refused) = (0, 0);
     for _ in 0..30_000 {
-        let mut body = framed(rng.pick(&all))[HEADER..].to_vec();
+        let mut body = rng.pick(&all).to_frame()[HEADER..].to_vec();
         for _ in 0..rng.below(3) {
             let at = rng.below(body.len() as u64) as usize;
             body[at] = rng.next_u64() as u8;
@@ -131,7 +128,7 @@ fn whatever_is_read_under_a_good_checksum_says_the_same_again() {
         frame(&mut wrong, |out| out.extend_from_slice(&body));
         match Message::decode(&wrong.into()) {
             Ok(message) => {
-                assert_eq!(Message::decode(&framed(&message)).as_ref(), Ok(&message));
+                assert_eq!(Message::decode(&message.to_frame()).as_ref(), Ok(&message));
                 read += 1;
             }
             Err(_) => refused += 1,
@@ -148,12 +145,12 @@ fn what_no_member_says_is_refused() {
         Message::decode(&bytes.into()).expect_err("no member says it")
     };
     assert_eq!(refused(&|out| out.push(99)), "it is of no kind that there is");
-    assert!(refused(&|out| out.extend([super::HELLO, b'Q', b'R'])).contains("Paxos"));
+    assert!(refused(&|out| out.extend([Greeting::HELLO, b'Q', b'R'])).contains("Paxos"));
     let many = (0..=MEMBERS_MAX as u64).map(NodeId).collect();
     let reach = Message::Reach(Reach { hears: many, ..Reach::default() });
-    assert_eq!(Message::decode(&framed(&reach)), Err("it is longer than its fields"));
+    assert_eq!(Message::decode(&reach.to_frame()), Err("it is longer than its fields"));
     let first = Message::Accept { chosen: 0, run: Run::of(BALLOT, 0, values()) };
-    assert_eq!(Message::decode(&framed(&first)), Err("slots begin at 1"));
+    assert_eq!(Message::decode(&first.to_frame()), Err("slots begin at 1"));
     let last = Ballot { round: u64::MAX, ..BALLOT };
     for message in [
         Message::Prepare { ballot: last, founds: false, wanted: false },
@@ -162,6 +159,6 @@ fn what_no_member_says_is_refused() {
         Message::Reach(Reach { chosen: u64::MAX, ..Reach::default() }),
     ] {
         let reason = "it has a number that is higher than any may be";
-        assert_eq!(Message::decode(&framed(&message)), Err(reason));
+        assert_eq!(Message::decode(&message.to_frame()), Err(reason));
     }
 }

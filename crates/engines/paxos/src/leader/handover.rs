@@ -10,43 +10,28 @@ use crate::core::{Core, Timer};
 use crate::engine::{Paxos, Role};
 use crate::message::Message;
 use base::{Lsn, NodeId, Time};
-use broadcast::{Output, View};
-
-/// A hand-over that is under way.
-#[derive(Clone, Copy, Debug, Hash)]
-pub(super) struct HandOver {
-    to: NodeId,
-    /// Whether the other was told to lead.
-    is_told: bool,
-}
-
-impl HandOver {
-    pub(super) fn node(&self) -> NodeId {
-        self.to
-    }
-}
+use broadcast::Output;
 
 impl Paxos {
     /// Begins to hand over to `to`. Does nothing if that member does not vote or is this one.
     pub(crate) fn hand_over(&mut self, to: NodeId, now: Time, out: &mut Vec<Output>) {
         let Role::Leading(leader) = &mut self.role else { return };
         let core = &mut self.core;
-        let is_same = leader.hand_over.is_some_and(|under_way| under_way.to == to);
+        let is_same = leader.transfer.target() == Some(to);
         if to == core.me() || !core.log.members().1.is_voter(to) || is_same {
             return;
         }
-        leader.hand_over = Some(HandOver { to, is_told: false });
-        leader.is_primary = false;
+        leader.transfer.begin(to);
         leader.waiting.clear();
         leader.waiting_bytes = 0;
         core.log.forget_contexts();
-        core.say(View::WithoutQuorum, out);
+        core.service.suspend(out);
         core.timers.set(Timer::HandOver, now + core.config.limits.election_timeout);
     }
 
     /// Hands over to a voter with a higher priority, if there is one that could lead.
     pub(super) fn prefer(&mut self, preferred: Option<NodeId>, now: Time, out: &mut Vec<Output>) {
-        if let Some(to) = preferred.filter(|_| self.is_primary()) {
+        if let Some(to) = preferred.filter(|_| self.core.service.is_primary()) {
             self.core.around.note_hand_over(to, now, self.core.config.limits.election_timeout);
             self.hand_over(to, now, out);
         }
@@ -54,7 +39,7 @@ impl Paxos {
 
     /// Nobody has taken over in time.
     pub(crate) fn hand_over_due(&mut self, out: &mut Vec<Output>) {
-        if matches!(&self.role, Role::Leading(leader) if leader.hand_over.is_some()) {
+        if matches!(&self.role, Role::Leading(leader) if leader.transfer.target().is_some()) {
             self.step_down("nobody took over".to_owned(), out);
         }
     }
@@ -67,12 +52,11 @@ impl Leader {
     }
 
     pub(super) fn settle_hand_over(&mut self, core: &mut Core, out: &mut Vec<Output>) {
-        let Some(to) = self.hand_over.filter(|hand_over| !hand_over.is_told) else { return };
+        let Some(to) = self.transfer.pending() else { return };
         let is_all_chosen = core.log.chosen() == self.proposed;
-        let Some(link) = core.links.to(to.node()) else { return };
-        if is_all_chosen && self.is_level(to.node(), self.proposed) {
-            self.hand_over = Some(HandOver { is_told: true, ..to });
-            self.has_let_go = true;
+        let Some(link) = core.links.to(to) else { return };
+        if is_all_chosen && self.is_level(to, self.proposed) {
+            self.transfer.let_go(to);
             core.links.send(link, &Message::HandOver { ballot: self.ballot }, Lsn::ZERO, out);
         }
     }

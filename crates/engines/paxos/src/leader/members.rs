@@ -129,8 +129,8 @@ impl Leader {
             let gone: Vec<NodeId> = self.peers.keys().copied().filter(is_gone).collect();
             self.replicate(core, out);
             gone.iter().for_each(|node| drop(self.peers.remove(node)));
-            if self.hand_over.as_ref().is_some_and(|to| !members.is_voter(to.node())) {
-                self.hand_over = None;
+            if self.transfer.target().is_some_and(|to| !members.is_voter(to)) {
+                self.transfer.cancel();
             }
         }
     }

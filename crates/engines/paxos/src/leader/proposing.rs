@@ -47,7 +47,7 @@ impl Leader {
             // The no-op says that all before it is settled. If this leader died before that, its
             // items could else follow another leader's values, on which they do not rest.
             (core.log.chosen() == self.proposed).then_some(Next::NoOp)
-        } else if self.hand_over.is_none() && self.change.is_some() {
+        } else if self.transfer.target().is_none() && self.change.is_some() {
             Some(Next::Change)
         } else {
             (!self.waiting.is_empty()).then_some(Next::Items)

@@ -10,14 +10,14 @@
 
 use super::readmission::Readmission;
 use super::{Answered, Leader};
-use crate::core::{Core, tell};
+use crate::core::Core;
 use crate::engine::{Paxos, Role};
 use crate::frames::accept_frame;
 use crate::message::{Begin, Message};
 use base::{Lsn, NodeId, Time};
 use broadcast::{LinkId, Output};
 use bytes::Bytes;
-use replication::Window;
+use replication::{Window, emit};
 use std::time::Duration;
 use trace::{Ensemble as Event, SyncMethod};
 
@@ -136,7 +136,7 @@ impl Paxos {
         leader.unheard.remove(&node); // it is asked again, and reports all of its votes
         if let Some(progress) = leader.peers.get_mut(&node) {
             progress.disconnected();
-            tell(Event::LearnerLost { learner: node, reason }, out);
+            emit(Event::LearnerLost { learner: node, reason }, out);
         }
     }
 
@@ -165,7 +165,7 @@ impl Paxos {
         if upto >= log.base() {
             let (learner, method) = (from, SyncMethod::Diff);
             let (from, upto) = (log.at(upto), log.place().at);
-            tell(Event::LearnerSynced { learner, method, from, upto }, out);
+            emit(Event::LearnerSynced { learner, method, from, upto }, out);
         }
         joined(from, progress, out);
         Ok(())
@@ -207,7 +207,7 @@ impl Paxos {
 fn joined(learner: NodeId, progress: &mut Progress, out: &mut Vec<Output>) {
     let matched = progress.matched;
     if progress.joins_at.take_if(|slot| *slot <= matched).is_some() {
-        tell(Event::LearnerJoined { learner }, out);
+        emit(Event::LearnerJoined { learner }, out);
     }
 }
 
@@ -322,11 +322,8 @@ fn send_state(
     let Some(link) = core.links.to(node) else { return };
     let (mark, members) = core.log.sendable(&core.journal);
     let begin = Begin { history: core.history(), mark, members: (*members).clone() };
-    let begin = Box::new(begin);
-    core.links.send(link, &Message::State { ballot, begin }, Lsn::ZERO, out);
-    core.links.flush(link, out);
-    out.push(Output::SendSnapshot { link });
+    core.links.send_snapshot(link, &Message::State { ballot, begin: Box::new(begin) }, out);
     progress.state = Replication::State(mark.slot);
     let (learner, method, upto) = (node, SyncMethod::Snap, mark.place.at);
-    tell(Event::LearnerSynced { learner, method, from: base::Zxid::ZERO, upto }, out);
+    emit(Event::LearnerSynced { learner, method, from: base::Zxid::ZERO, upto }, out);
 }

@@ -1,12 +1,12 @@
 //! Strangers, and members that say what cannot be: each ends its own connection, with one reason.
 
-use super::room::{CLUSTER, Room, frame, ms};
+use super::room::{CLUSTER, Room, ms};
 use super::{accept, alone, ballot, hand_over, no_op};
 use crate::message::Message;
 use crate::status::Role;
 use base::NodeId;
 use broadcast::LinkId;
-use replication::Message as _;
+use replication::{Greeting, Message as _};
 
 #[track_caller]
 fn is_refused(room: &mut Room, link: LinkId, with: &str) {
@@ -25,7 +25,7 @@ fn is_refused(room: &mut Room, link: LinkId, with: &str) {
 fn strangers_are_refused() {
     let hello = |version, cluster, from, to| {
         let (history, from, to) = (0, NodeId(from), NodeId(to));
-        Message::Hello { version, cluster, history, from, to }
+        Message::Greeting(Greeting { version, cluster, history, from }, Some(to))
     };
     let told = [
         (hello(Message::VERSION, 9, 2, 1), "cluster 0x9"),
@@ -44,7 +44,7 @@ fn strangers_are_refused() {
 
 #[test]
 fn bytes_that_cannot_be_read_close_one_connection_only() {
-    let mut wrong = frame(&Message::HandOver { ballot: ballot(1, 2) }).to_vec();
+    let mut wrong = Message::HandOver { ballot: ballot(1, 2) }.to_frame().to_vec();
     wrong[9] ^= 1;
     for (bytes, reason) in [
         (wrong, "checksum"),

@@ -8,6 +8,7 @@ use crate::run::Run;
 use crate::status::Role;
 use base::{NodeId, Zxid};
 use broadcast::{Decision, Input, ReadLevel, Refusal};
+use replication::ReadIndex;
 
 #[test]
 fn reads_at_the_leader_a_follower_and_a_learner_see_what_was_chosen() {
@@ -169,7 +170,7 @@ fn a_late_answer_of_an_earlier_leader_answers_nothing() {
     let first = room.read(1, ReadLevel::Linearizable);
     let new = follow(&mut room, 4, 3);
     let second = room.read(1, ReadLevel::Linearizable);
-    let answer = |number| Message::ReadAnswer { number, at: Some(Zxid(0)) };
+    let answer = |number| Message::Read(ReadIndex::Response { number, at: Some(Zxid(0)) });
     (1..=2).for_each(|number| room.say(2, old, &answer(number)));
     room.say(3, new, &answer(1));
     assert_eq!((room.read_at(1, first), room.read_at(1, second)), (None, None));

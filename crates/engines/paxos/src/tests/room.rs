@@ -3,7 +3,6 @@
 mod check;
 mod transcript;
 
-use crate::frames::messages;
 use crate::message::Message;
 use crate::{
     Ballot, CHOSEN, Config, Configuration, Durable, HISTORY, Lease, Limits, NODE, Paxos, ROUND,
@@ -15,7 +14,7 @@ use base::{NodeId, Rng, Time};
 use broadcast::{Channel, Item, Output, Record};
 use bytes::Bytes;
 use check::Truth;
-use replication::Message as _;
+use replication::{Greeting, Message as _};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -103,7 +102,7 @@ impl Protocol for Setup {
     fn describe(Paxos { core, role }: &Paxos) -> String {
         let (promised, last, chosen) = (core.promised, core.log.last(), core.log.chosen());
         let (fetching, now) = (&core.fetching, core.log.members());
-        format!("{promised} {last} {chosen} {:?} {fetching:?} {role:?} {now:?}", core.view())
+        format!("{promised} {last} {chosen} {:?} {fetching:?} {role:?} {now:?}", core.service)
     }
 
     fn period(engine: &Paxos) -> u64 {
@@ -141,11 +140,11 @@ impl Protocol for Setup {
     }
 
     fn frame(message: &Message) -> Item {
-        frame(message)
+        message.to_frame()
     }
 
     fn messages(frames: &Bytes) -> Vec<Message> {
-        messages(frames)
+        Message::decode_all(frames)
     }
 
     fn show(frames: &Bytes) -> String {
@@ -153,11 +152,10 @@ impl Protocol for Setup {
     }
 
     fn greeting(from: NodeId, to: Option<NodeId>) -> Message {
-        let (version, cluster, history) = (Message::VERSION, CLUSTER, 0);
-        match to {
-            Some(to) => Message::Hello { version, cluster, history, from, to },
-            None => Message::Welcome { version, cluster, history, from },
-        }
+        Message::Greeting(
+            Greeting { version: Message::VERSION, cluster: CLUSTER, history: 0, from },
+            to,
+        )
     }
 
     fn said(message: &Message) -> Option<String> {
@@ -193,13 +191,6 @@ fn promised(disk: &Disk) -> Ballot {
 pub(super) fn members(voters: &[u64], learners: &[u64]) -> Configuration {
     let member = |id: &u64| (NodeId(*id), [::room::address(*id)].into());
     Configuration::new(voters.iter().map(member), learners.iter().map(member)).expect("good")
-}
-
-/// A message as a frame.
-pub(super) fn frame(message: &Message) -> Item {
-    let mut bytes = Vec::new();
-    message.put(&mut bytes);
-    bytes.into()
 }
 
 pub(super) const CLUSTER: u64 = 0xc1;

@@ -9,6 +9,7 @@ use crate::message::{Begin, Message};
 use crate::status::Role;
 use base::{NodeId, Zxid};
 use broadcast::View;
+use replication::ReadIndex;
 
 /// Three members that keep one delivered entry, and 3 has missed nine.
 fn behind() -> Room {
@@ -173,17 +174,17 @@ fn a_state_is_served_once_all_that_can_be_in_it_is_chosen() {
     let asked = |room: &mut Room| {
         let heard = room.heard(2, link).expect("the connection is there");
         heard.iter().find_map(|message| {
-            let Message::Read { number, .. } = message else { return None };
+            let Message::Read(ReadIndex::Request { number, .. }) = message else { return None };
             Some(*number)
         })
     };
     let number = asked(&mut room).expect("it asks what is chosen by now");
-    room.say(2, link, &Message::ReadAnswer { number, at: None });
+    room.say(2, link, &Message::Read(ReadIndex::Response { number, at: None }));
     assert_eq!(asked(&mut room), None);
     let beat = Message::Lead { ballot: leader, chosen: 10, round: 1, beat: true };
     room.say(2, link, &beat);
     let number = asked(&mut room).expect("it asks again");
-    room.say(2, link, &Message::ReadAnswer { number, at: Some(Zxid(11)) });
+    room.say(2, link, &Message::Read(ReadIndex::Response { number, at: Some(Zxid(11)) }));
     room.say(2, link, &accept(11, leader, 11, vec![value(leader, 10, "x")]));
     assert_eq!(room.members[&1].view, View::WithoutQuorum, "the state holds some of 11");
     room.say(2, link, &accept(12, leader, 12, vec![value(leader, 11, "x")]));

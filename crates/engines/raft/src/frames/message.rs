@@ -19,25 +19,15 @@
 
 use crate::log::Entry;
 use base::{NodeId, Zxid};
-use broadcast::ReadLevel;
 use bytes::Bytes;
-use replication::Configuration;
+use replication::{Configuration, Greeting, ReadIndex};
 
 /// One message of the protocol.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Message {
-    /// From the member that dialled to the one that accepted, first on every connection.
-    ///
-    /// The receiver closes the connection with a reason if the two cannot belong together: another
-    /// protocol version, cluster or history, or `to` is somebody else because an address is wrong.
-    /// `history` is 0 while the sender's log is empty, 1 if the log began with nothing, and else
-    /// the number of the state from which it was imported ([`crate::HISTORY`]); 0 fits with all.
-    Hello { version: u16, cluster: u64, history: u64, from: NodeId, to: NodeId },
-    /// The answer to `Hello`, after which both sides may send everything else.
-    ///
-    /// The dialler makes the same checks. Then a leader starts to replicate on this connection, and
-    /// a candidate asks for the vote that it could not ask for before.
-    Welcome { version: u16, cluster: u64, history: u64, from: NodeId },
+    /// The first message on a connection: `Hello` from the dialler, which names the member that it
+    /// expects, then `Welcome` from that member. After that both sides may send other messages.
+    Greeting(Greeting, Option<NodeId>),
     /// From a candidate to every voter, when it begins to stand for election.
     ///
     /// `last_index` and `last_term` are the end of its log: a voter refuses a candidate whose log
@@ -119,17 +109,8 @@ pub(crate) enum Message {
     ///
     /// The receiver stands for election at once, without PreVote.
     TimeoutNow { term: u64 },
-    /// From a follower to its leader: up to which zxid must the follower have applied the log
-    /// before it may serve this read?
-    ///
-    /// It asks for its service, and once for itself after it was sent a state: that was written
-    /// while the leader applied more, and may hold some of the later entries and not others, so the
-    /// member serves only when it has applied them all. `level` says what the read must see.
-    /// `number` is never used twice, so a late answer cannot be taken for another one.
-    Read { number: u64, level: ReadLevel },
-    /// The leader's answer, once it knows that it still leads: the read may run when `at` is
-    /// applied. `None` if the member that was asked does not lead; the service is told so.
-    ReadResponse { number: u64, at: Option<Zxid> },
+    /// A follower asks its leader when a read may run, or the leader responds.
+    Read(ReadIndex),
     /// From a replica's service to the primary's, through follower and leader: a client's write,
     /// for example. The engine does not look into `letter`. A leader that is not primary yet keeps
     /// it until it is; one that is handing over its leadership drops it, and the sender learns of
@@ -163,33 +144,48 @@ impl Message {
             | Message::Answer { term, .. }
             | Message::Touch { term, .. }
             | Message::TimeoutNow { term } => Some(*term),
-            Message::Hello { .. }
-            | Message::Welcome { .. }
-            | Message::Read { .. }
-            | Message::ReadResponse { .. } => None,
+            Message::Greeting(..) | Message::Read(_) => None,
         }
+    }
+
+    /// Whether the message asserts that its sender leads the term.
+    pub(crate) fn is_from_leader(&self) -> bool {
+        matches!(
+            self,
+            Message::Append { .. }
+                | Message::Heartbeat { .. }
+                | Message::Commit { .. }
+                | Message::Snapshot { .. }
+                | Message::TimeoutNow { .. }
+        )
     }
 
     /// Whether the member that dialled the connection sends it. From the other side it is a breach
     /// of the protocol, and ends the connection.
     pub(crate) fn comes_from_dialler(&self) -> bool {
         match self {
-            Message::Hello { .. }
+            Message::Greeting(_, Some(_))
             | Message::Vote { .. }
             | Message::Append { .. }
             | Message::Heartbeat { .. }
             | Message::Commit { .. }
             | Message::Snapshot { .. }
             | Message::TimeoutNow { .. }
-            | Message::ReadResponse { .. }
+            | Message::Read(ReadIndex::Response { .. })
             | Message::Answer { .. } => true,
-            Message::Welcome { .. }
+            Message::Greeting(_, None)
             | Message::VoteResponse { .. }
             | Message::AppendResponse { .. }
             | Message::HeartbeatResponse { .. }
-            | Message::Read { .. }
+            | Message::Read(ReadIndex::Request { .. })
             | Message::Forward { .. }
             | Message::Touch { .. } => false,
         }
+    }
+}
+
+impl From<ReadIndex> for Message {
+    fn from(read: ReadIndex) -> Message {
+        Message::Read(read)
     }
 }

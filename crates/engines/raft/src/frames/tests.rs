@@ -6,8 +6,8 @@ use crate::tests::of;
 use base::{NodeId, Rng, Zxid};
 use broadcast::ReadLevel;
 use bytes::Bytes;
-use replication::Message as _;
 use replication::frames::frame_len;
+use replication::{Greeting, Message as _, ReadIndex};
 use std::sync::Arc;
 
 fn all() -> Vec<Message> {
@@ -20,8 +20,11 @@ fn all() -> Vec<Message> {
     let joint = of(&[1, 2, 3], &[]).enter(&of(&[2, 4], &[3]));
     let letter = Bytes::from_static(b"a letter");
     vec![
-        Message::Hello { version: 1, cluster: 7, history: 6, from: NodeId(1), to: NodeId(2) },
-        Message::Welcome { version: 1, cluster: 7, history: 6, from: NodeId(2) },
+        Message::Greeting(
+            Greeting { version: 1, cluster: 7, history: 6, from: NodeId(1) },
+            Some(NodeId(2)),
+        ),
+        Message::Greeting(Greeting { version: 1, cluster: 7, history: 6, from: NodeId(2) }, None),
         Message::Vote { term: 9, last_index: 8, last_term: 7, pre: true, transfer: false },
         Message::Vote { term: 9, last_index: 8, last_term: 7, pre: false, transfer: true },
         Message::VoteResponse { term: 9, pre: false, granted: true },
@@ -41,25 +44,19 @@ fn all() -> Vec<Message> {
             configuration: joint,
         },
         Message::TimeoutNow { term: 9 },
-        Message::Read { number: 3, level: ReadLevel::Proposed },
-        Message::ReadResponse { number: 3, at: Some(Zxid(5)) },
-        Message::ReadResponse { number: 3, at: None },
+        Message::Read(ReadIndex::Request { number: 3, level: ReadLevel::Proposed }),
+        Message::Read(ReadIndex::Response { number: 3, at: Some(Zxid(5)) }),
+        Message::Read(ReadIndex::Response { number: 3, at: None }),
         Message::Forward { term: 3, letter: letter.clone() },
         Message::Answer { term: 3, behind: 7, letter: letter.clone() },
         Message::Touch { term: 3, letter },
     ]
 }
 
-fn frame(message: &Message) -> Bytes {
-    let mut bytes = Vec::new();
-    message.put(&mut bytes);
-    bytes.into()
-}
-
 #[test]
 fn every_message_comes_out_as_it_went_in() {
     for message in all() {
-        let bytes = frame(&message);
+        let bytes = message.to_frame();
         assert_eq!(frame_len(&bytes, 1000), Ok(Some(bytes.len())));
         assert_eq!(Message::decode(&bytes).as_ref(), Ok(&message));
     }
@@ -69,7 +66,7 @@ fn every_message_comes_out_as_it_went_in() {
 fn a_flipped_bit_is_found_and_nothing_panics() {
     let mut rng = Rng::new(1);
     for message in all() {
-        let bytes = frame(&message);
+        let bytes = message.to_frame();
         for bit in 32..bytes.len() * 8 {
             let mut wrong = bytes.to_vec();
             wrong[bit / 8] ^= 1 << (bit % 8);

@@ -88,7 +88,7 @@ impl Leader {
             for node in gone {
                 self.part(core, node, out);
             }
-            if self.transfer.as_ref().is_some_and(|to| !configuration.is_voter(to.node())) {
+            if self.transfer.target().is_some_and(|to| !configuration.is_voter(to)) {
                 self.end_transfer(core);
             }
         }

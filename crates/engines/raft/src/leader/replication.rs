@@ -3,13 +3,14 @@
 //! How much each may be sent, and from where, is the business of its [`Progress`].
 
 use super::Leader;
-use crate::core::{Core, tell};
+use crate::core::Core;
 use crate::frames::{self, Message};
 use crate::log::{Entry, Log};
 use crate::progress::{Progress, Replication};
 use base::{Lsn, NodeId, Time};
 use broadcast::{LinkId, Output};
 use bytes::Bytes;
+use replication::emit;
 use trace::{Ensemble as Event, SyncMethod};
 
 /// An `Append` that is encoded once for all followers that need the same entries.
@@ -113,12 +114,10 @@ fn send_snapshot(
     let configuration = (*configuration).clone();
     let (term, history) = (core.term, core.history());
     let message = Message::Snapshot { term, history, index, index_term, at, configuration };
-    core.links.send(link, &message, Lsn::ZERO, out);
-    core.links.flush(link, out);
-    out.push(Output::SendSnapshot { link });
+    core.links.send_snapshot(link, &message, out);
     progress.sent_snapshot(index);
     let (learner, method, upto) = (node, SyncMethod::Snap, at);
-    tell(Event::LearnerSynced { learner, method, from: base::Zxid::ZERO, upto }, out);
+    emit(Event::LearnerSynced { learner, method, from: base::Zxid::ZERO, upto }, out);
 }
 
 /// Notes in the trace how a follower is brought up to date, and when it is. `before` is how it was
@@ -135,11 +134,11 @@ pub(super) fn tell_of(
         if !progress.takes_state {
             let (from, upto) = (log.at(progress.matched), log.last_at());
             let method = SyncMethod::Diff;
-            tell(Event::LearnerSynced { learner, method, from, upto }, out);
+            emit(Event::LearnerSynced { learner, method, from, upto }, out);
         }
     }
     if progress.has_joined() {
-        tell(Event::LearnerJoined { learner }, out);
+        emit(Event::LearnerJoined { learner }, out);
     }
 }
 

@@ -12,21 +12,7 @@ use crate::core::{Core, Timer};
 use crate::engine::{Raft, Role};
 use crate::frames::Message;
 use base::{Lsn, NodeId, Time};
-use broadcast::{Output, View};
-
-/// A transfer that is under way.
-#[derive(Clone, Copy, Debug, Hash)]
-pub(super) struct Transfer {
-    to: NodeId,
-    /// Whether the target was sent `TimeoutNow`.
-    is_told: bool,
-}
-
-impl Transfer {
-    pub(super) fn node(&self) -> NodeId {
-        self.to
-    }
-}
+use broadcast::Output;
 
 impl Raft {
     /// Begins to hand over to `to`, as the service asks. Does nothing if that member does not vote
@@ -35,14 +21,13 @@ impl Raft {
         let Role::Leader(leader) = &mut self.role else { return };
         let core = &mut self.core;
         let votes = core.log.configuration().1.voters().any(|voter| voter == to);
-        let is_same = leader.transfer.is_some_and(|transfer| transfer.to == to);
+        let is_same = leader.transfer.target() == Some(to);
         if to == core.me() || !votes || is_same {
             return;
         }
-        leader.transfer = Some(Transfer { to, is_told: false });
-        leader.is_primary = false;
+        leader.transfer.begin(to);
         core.log.forget_contexts();
-        core.say(View::WithoutQuorum, out);
+        core.service.suspend(out);
         core.timers.set(Timer::Transfer, now + core.config.limits.election_timeout);
     }
 
@@ -52,9 +37,7 @@ impl Raft {
             leader.end_transfer(&mut self.core);
         }
     }
-}
 
-impl Raft {
     /// Closes the connections to all members after a transfer has failed. Messages that their
     /// services sent meanwhile were dropped, and by the loss of the connection they learn that.
     pub(super) fn part_if_must(&mut self, now: Time, out: &mut Vec<Output>) {
@@ -73,20 +56,16 @@ impl Raft {
 
 impl Leader {
     pub(super) fn end_transfer(&mut self, core: &mut Core) {
-        self.transfer = None;
+        self.transfer.cancel();
         self.must_part = true;
         core.timers.clear(Timer::Transfer);
     }
 
     pub(super) fn settle_transfer(&mut self, core: &mut Core, out: &mut Vec<Output>) {
-        let Some(transfer) = self.transfer.as_mut().filter(|transfer| !transfer.is_told) else {
-            return;
-        };
-        let is_level = |matched: u64| matched == core.log.last_index();
-        let Some(link) = core.links.to(transfer.to) else { return };
-        if self.peers.get(&transfer.to).is_some_and(|progress| is_level(progress.matched)) {
-            transfer.is_told = true;
-            self.has_let_go = true;
+        let Some(to) = self.transfer.pending() else { return };
+        let Some(link) = core.links.to(to) else { return };
+        if self.peers.get(&to).is_some_and(|progress| progress.matched == core.log.last_index()) {
+            self.transfer.let_go(to);
             let message = Message::TimeoutNow { term: core.term };
             core.links.send(link, &message, Lsn::ZERO, out);
         }

@@ -7,7 +7,7 @@ use crate::{Config, Durable, PEERS, Raft};
 use ::room::Disk;
 use base::{Machine, NodeId, Rng, Time};
 use broadcast::{Input, LinkId, Output, ReadLevel, View};
-use replication::Message as _;
+use replication::{Greeting, Message as _};
 
 /// Members that store their identity; none is started.
 pub(super) fn prepared(voters: &[u64]) -> Room {
@@ -263,7 +263,8 @@ fn a_delayed_greeting_does_not_close_the_connection_that_has_replaced_it() {
     let raft = Raft::recover(config, Durable::default(), Rng::new(1), Time::ZERO, &mut out);
     let (mut raft, mut hello) = (raft.expect("an empty disk is good"), Vec::new());
     let (from, to) = (NodeId(2), NodeId(1));
-    Message::Hello { version: 1, cluster: 1, history: 0, from, to }.put(&mut hello);
+    Message::Greeting(Greeting { version: 1, cluster: 1, history: 0, from }, Some(to))
+        .put(&mut hello);
     let [old, new] = [1, 2].map(LinkId::accepted);
     for link in [old, new] {
         raft.handle(Time::ZERO, Input::LinkUp { link, channel: PEERS }, &mut out);
@@ -285,7 +286,8 @@ fn a_lost_member_gives_no_vote_to_a_candidate_of_an_older_release() {
         let raft = Raft::recover(config, durable, Rng::new(1), Time::ZERO, &mut out);
         let (mut raft, mut hello) = (raft.expect("an empty disk is good"), Vec::new());
         let (from, to, link) = (NodeId(2), NodeId(1), LinkId::accepted(1));
-        Message::Hello { version: 1, cluster: 1, history: 0, from, to }.put(&mut hello);
+        Message::Greeting(Greeting { version: 1, cluster: 1, history: 0, from }, Some(to))
+            .put(&mut hello);
         raft.handle(Time::ZERO, Input::LinkUp { link, channel: PEERS }, &mut out);
         raft.handle(Time::ZERO, Input::Received { link, bytes: hello.into() }, &mut out);
         let claim = Claim { term: 2, last_index: 5, last_term: 1, pre: false, transfer: true };

@@ -1,10 +1,11 @@
 //! Strangers, and members that say what cannot be: each ends its own connection, with one reason.
 
-use super::room::{CLUSTER, Room, frame, item};
+use super::room::{CLUSTER, Room, item};
 use crate::frames::{Message, VERSION};
 use crate::log::{Entry, Payload};
 use base::{NodeId, Zxid};
 use broadcast::LinkId;
+use replication::{Greeting, Message as _};
 
 fn refusals(room: &Room) -> Vec<String> {
     let events = room.members[&1].events.iter();
@@ -33,7 +34,7 @@ fn is_refused(room: &mut Room, link: LinkId, with: &str) {
 fn strangers_are_refused() {
     let hello = |version, cluster, from, to| {
         let (history, from, to) = (0, NodeId(from), NodeId(to));
-        Message::Hello { version, cluster, history, from, to }
+        Message::Greeting(Greeting { version, cluster, history, from }, Some(to))
     };
     let told = [
         (hello(VERSION, 9, 2, 1), "cluster 0x9"),
@@ -53,7 +54,7 @@ fn strangers_are_refused() {
 
 #[test]
 fn bytes_that_cannot_be_read_close_one_connection_only() {
-    let mut wrong = frame(&Message::TimeoutNow { term: 1 }).to_vec();
+    let mut wrong = Message::TimeoutNow { term: 1 }.to_frame().to_vec();
     wrong[9] ^= 1;
     for (bytes, reason) in [
         (wrong, "checksum"),

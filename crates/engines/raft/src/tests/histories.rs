@@ -5,6 +5,7 @@ use crate::frames::{Message, VERSION};
 use crate::{HISTORY, TERM};
 use base::{NodeId, Zxid};
 use broadcast::Base;
+use replication::Greeting;
 
 /// The place that a log of another engine ended at: its fifth entry of epoch 3.
 const AT: Zxid = Zxid(3 << 32 | 5);
@@ -84,7 +85,7 @@ fn who_began_with_nothing_is_not_of_a_history_from_elsewhere() {
     let (version, cluster, history) = (VERSION, CLUSTER, 1);
     let (from, to) = (NodeId(9), NodeId(1));
     let link = room.dial_silently(9, 1);
-    room.say(9, link, &Message::Hello { version, cluster, history, from, to });
+    room.say(9, link, &Message::Greeting(Greeting { version, cluster, history, from }, Some(to)));
     assert_eq!(room.heard(9, link), None, "the connection is closed");
 }
 

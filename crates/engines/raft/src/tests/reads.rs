@@ -6,6 +6,7 @@ use crate::log::{Entry, Payload};
 use crate::{Lease, Role};
 use base::{Machine, NodeId, Zxid};
 use broadcast::{Context, Decision, Input, Output, ReadLevel, Refusal};
+use replication::ReadIndex;
 
 #[test]
 fn scenarios_73_74_reads_at_the_leader_a_follower_and_a_learner() {
@@ -172,12 +173,15 @@ fn scenario_79_what_a_lost_leader_was_asked_is_forgotten() {
     append(&mut room, link, 1, (0, 0));
     let first = room.read(1, ReadLevel::Linearizable);
     assert!(room.heard(2, link).is_some_and(|heard| {
-        heard.contains(&Message::Read { number: 1, level: ReadLevel::Linearizable })
+        heard.contains(&Message::Read(ReadIndex::Request {
+            number: 1,
+            level: ReadLevel::Linearizable,
+        }))
     }));
     let link = room.dial_as(2, 1);
     append(&mut room, link, 2, (1, 1));
     let second = room.read(1, ReadLevel::Linearizable);
-    let answer = |number| Message::ReadResponse { number, at: Some(Zxid(0)) };
+    let answer = |number| Message::Read(ReadIndex::Response { number, at: Some(Zxid(0)) });
     room.say(2, link, &answer(1));
     assert_eq!((room.read_at(1, first), room.read_at(1, second)), (None, None));
     room.say(2, link, &answer(2));

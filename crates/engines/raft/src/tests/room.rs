@@ -3,7 +3,7 @@
 mod check;
 mod transcript;
 
-use crate::frames::{Message, VERSION, messages};
+use crate::frames::Message;
 use crate::{
     Config, Configuration, Durable, HISTORY, Lease, Limits, Raft, Status, TERM, VOTE, VOTE_TERM,
 };
@@ -13,7 +13,7 @@ use base::{NodeId, Rng, Time};
 use broadcast::{Channel, Item, Output, Record};
 use bytes::Bytes;
 use check::Truth;
-use replication::Message as _;
+use replication::{Greeting, Message as _};
 use std::time::Duration;
 
 pub(super) type Room = ::room::Room<Setup>;
@@ -101,7 +101,7 @@ impl Protocol for Setup {
     fn describe(Raft { core, role }: &Raft) -> String {
         let (term, last, committed) = (core.term, core.log.last_index(), core.log.committed());
         let (fetching, now) = (&core.fetching, core.log.configuration());
-        format!("{term} {last} {committed} {:?} {fetching:?} {role:?} {now:?}", core.view())
+        format!("{term} {last} {committed} {:?} {fetching:?} {role:?} {now:?}", core.service)
     }
 
     fn period(engine: &Raft) -> u64 {
@@ -138,11 +138,11 @@ impl Protocol for Setup {
     }
 
     fn frame(message: &Message) -> Item {
-        frame(message)
+        message.to_frame()
     }
 
     fn messages(frames: &Bytes) -> Vec<Message> {
-        messages(frames)
+        Message::decode_all(frames)
     }
 
     fn show(frames: &Bytes) -> String {
@@ -150,11 +150,10 @@ impl Protocol for Setup {
     }
 
     fn greeting(from: NodeId, to: Option<NodeId>) -> Message {
-        let (version, cluster, history) = (VERSION, CLUSTER, 0);
-        match to {
-            Some(to) => Message::Hello { version, cluster, history, from, to },
-            None => Message::Welcome { version, cluster, history, from },
-        }
+        Message::Greeting(
+            Greeting { version: Message::VERSION, cluster: CLUSTER, history: 0, from },
+            to,
+        )
     }
 
     fn said(message: &Message) -> Option<String> {
@@ -175,13 +174,6 @@ pub(super) fn members(voters: &[u64], learners: &[u64]) -> Configuration {
 pub(super) fn is_state(event: &trace::Ensemble) -> bool {
     let snap = trace::SyncMethod::Snap;
     matches!(event, trace::Ensemble::LearnerSynced { method, .. } if *method == snap)
-}
-
-/// A message as a frame.
-pub(super) fn frame(message: &Message) -> Item {
-    let mut bytes = Vec::new();
-    message.put(&mut bytes);
-    bytes.into()
 }
 
 fn term(disk: &Disk) -> u64 {

@@ -6,6 +6,7 @@ use crate::log::{Entry, Payload};
 use crate::status::Role;
 use base::{NodeId, Zxid};
 use broadcast::{LinkId, View};
+use replication::ReadIndex;
 
 /// Member 1 of three; the test plays the others.
 fn alone() -> Room {
@@ -27,7 +28,11 @@ fn append(prev_index: u64, commit: u64, entries: Vec<Entry>) -> Message {
 fn number_asked(room: &mut Room, link: LinkId) -> Option<u64> {
     let heard = room.heard(2, link).expect("the connection is there");
     let number = |message: &Message| {
-        if let Message::Read { number, .. } = message { Some(*number) } else { None }
+        if let Message::Read(ReadIndex::Request { number, .. }) = message {
+            Some(*number)
+        } else {
+            None
+        }
     };
     heard.iter().find_map(number)
 }
@@ -50,11 +55,11 @@ fn a_state_that_came_is_served_once_all_in_it_is_known_to_be_committed() {
         View::WithoutQuorum,
         "that was written before all of it was here"
     );
-    room.say(2, link, &Message::ReadResponse { number, at: None });
+    room.say(2, link, &Message::Read(ReadIndex::Response { number, at: None }));
     assert_eq!(number_asked(&mut room, link), None);
     room.say(2, link, &beat);
     let number = number_asked(&mut room, link).expect("it asks again");
-    room.say(2, link, &Message::ReadResponse { number, at: Some(Zxid(12)) });
+    room.say(2, link, &Message::Read(ReadIndex::Response { number, at: Some(Zxid(12)) }));
     room.say(2, link, &append(10, 11, entries(11, 11)));
     assert_eq!(room.members[&1].view, View::WithoutQuorum, "the state holds some of 12");
     room.say(2, link, &append(11, 12, entries(12, 12)));

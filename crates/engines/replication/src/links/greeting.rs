@@ -6,12 +6,12 @@
 
 use super::{Link, Links, Message, Next, Stage};
 use crate::admission::{Effects, is_same_disk};
-use crate::frames::HEADER;
+use crate::frames::{HEADER, put_words, short_word, words};
 use crate::identity;
 use crate::introduction::{CONTROL_SIZE_MAX, Control};
 use base::{Lsn, NodeId, Time};
 use broadcast::{LinkId, Output};
-use bytes::Bytes;
+use bytes::{BufMut, Bytes};
 
 /// What members tell each other first. They part if they cannot belong together.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,6 +25,32 @@ pub struct Greeting {
     pub history: u64,
     /// The sender.
     pub from: NodeId,
+}
+
+impl Greeting {
+    /// The frame kind of the dialler's greeting.
+    pub const HELLO: u8 = 1;
+    /// The frame kind of the response.
+    pub const WELCOME: u8 = 2;
+
+    /// Appends a `Hello` to the member `to`, with the engine's magic number, or else a `Welcome`.
+    pub fn put(&self, to: Option<NodeId>, magic: [u8; 4], out: &mut Vec<u8>) {
+        out.put_u8(if to.is_some() { Greeting::HELLO } else { Greeting::WELCOME });
+        out.extend(to.iter().flat_map(|_| magic));
+        out.put_u16_le(self.version);
+        put_words(out, &[self.cluster, self.history, self.from.0]);
+        put_words(out, to.map(|to| to.0).as_slice());
+    }
+
+    /// Reads the fields that `Hello` and `Welcome` share.
+    ///
+    /// # Errors
+    /// If the body is too short.
+    pub fn read(body: &mut &[u8]) -> Result<Greeting, &'static str> {
+        let version = short_word(body)?;
+        let [cluster, history, from] = words(body)?;
+        Ok(Greeting { version, cluster, history, from: NodeId(from) })
+    }
 }
 
 impl Links {

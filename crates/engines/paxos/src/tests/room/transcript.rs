@@ -5,6 +5,7 @@ use crate::run::Run;
 use crate::value::{Payload, Seen};
 use ::room::quoted;
 use broadcast::{Record, Slot, SlotKind};
+use replication::ReadIndex;
 
 pub(super) fn recorded(record: &Record) -> String {
     match record {
@@ -24,8 +25,7 @@ pub(super) fn recorded(record: &Record) -> String {
 /// What a message says, if it is worth a line.
 pub(super) fn said(message: &Message) -> Option<String> {
     Some(match message {
-        Message::Hello { .. }
-        | Message::Welcome { .. }
+        Message::Greeting(..)
         | Message::ReachBack(_)
         | Message::Led { .. }
         | Message::Touch { .. } => return None,
@@ -52,9 +52,13 @@ pub(super) fn said(message: &Message) -> Option<String> {
         Message::Chosen { chosen, .. } => format!("Chosen {chosen}"),
         Message::State { begin, .. } => format!("State of slot {}", begin.mark.slot),
         Message::HandOver { ballot } => format!("HandOver {ballot}"),
-        Message::Read { number, .. } => format!("Read {number}"),
-        Message::ReadAnswer { number, at: Some(at) } => format!("ReadAnswer {number} at {at}"),
-        Message::ReadAnswer { number, at: None } => format!("ReadAnswer {number} not here"),
+        Message::Read(ReadIndex::Request { number, .. }) => format!("Read {number}"),
+        Message::Read(ReadIndex::Response { number, at: Some(at) }) => {
+            format!("ReadAnswer {number} at {at}")
+        }
+        Message::Read(ReadIndex::Response { number, at: None }) => {
+            format!("ReadAnswer {number} not here")
+        }
         Message::Forward { .. } => "Forward".to_owned(),
         Message::Answer { .. } => "Answer".to_owned(),
     })

@@ -4,6 +4,7 @@ use crate::frames::Message;
 use crate::log::{Entry, Payload};
 use ::room::quoted;
 use broadcast::{Record, Slot, SlotKind};
+use replication::ReadIndex;
 
 pub(super) fn recorded(record: &Record) -> String {
     match record {
@@ -31,8 +32,7 @@ pub(super) fn recorded(record: &Record) -> String {
 /// What a message says, if it is worth a line.
 pub(super) fn said(message: &Message) -> Option<String> {
     Some(match message {
-        Message::Hello { .. }
-        | Message::Welcome { .. }
+        Message::Greeting(..)
         | Message::Heartbeat { .. }
         | Message::HeartbeatResponse { .. }
         | Message::Touch { .. } => return None,
@@ -61,9 +61,13 @@ pub(super) fn said(message: &Message) -> Option<String> {
             format!("Snapshot term={term} of entry {index} at {at}")
         }
         Message::TimeoutNow { term } => format!("TimeoutNow term={term}"),
-        Message::Read { number, .. } => format!("Read {number}"),
-        Message::ReadResponse { number, at: Some(at) } => format!("ReadResponse {number} at {at}"),
-        Message::ReadResponse { number, at: None } => format!("ReadResponse {number} not here"),
+        Message::Read(ReadIndex::Request { number, .. }) => format!("Read {number}"),
+        Message::Read(ReadIndex::Response { number, at: Some(at) }) => {
+            format!("ReadResponse {number} at {at}")
+        }
+        Message::Read(ReadIndex::Response { number, at: None }) => {
+            format!("ReadResponse {number} not here")
+        }
         Message::Forward { .. } => "Forward".to_owned(),
         Message::Answer { .. } => "Answer".to_owned(),
     })

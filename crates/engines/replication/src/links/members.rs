@@ -1,0 +1,55 @@
+//! Keeps the connections in line with the configuration. A new member is dialled as soon as a
+//! configuration names it. A removed member is disconnected once its removal is final.
+
+use super::Links;
+use crate::configuration::Configuration;
+use crate::outputs::emit;
+use base::Time;
+use broadcast::Output;
+
+/// The configuration in force, as far as the connections depend on it.
+#[derive(Clone, Copy, Debug)]
+pub struct Roster<'a> {
+    /// The members.
+    pub members: &'a Configuration,
+    /// The previous members, until the change is final.
+    pub previous: Option<&'a Configuration>,
+}
+
+impl Links {
+    /// Whether the connections already follow the configuration with this log index and finality.
+    #[must_use]
+    #[inline]
+    pub fn is_following(&self, version: (u64, bool)) -> bool {
+        self.followed == Some(version)
+    }
+
+    /// Follows the configuration at this log index.
+    pub fn follow(&mut self, index: u64, roster: Roster<'_>, now: Time, out: &mut Vec<Output>) {
+        let is_final = roster.previous.is_none();
+        if self.followed.replace((index, is_final)).is_none_or(|(known, _)| known != index) {
+            let version = i64::try_from(index).unwrap_or(i64::MAX);
+            emit(trace::Ensemble::ConfigurationChanged { version }, out);
+        }
+        self.redial(roster, now, out);
+        if is_final {
+            self.leave(roster.members, out);
+        }
+    }
+
+    /// Forgets which configuration was followed, because the log's first one was replaced.
+    pub fn unfollow(&mut self) {
+        self.followed = None;
+    }
+
+    /// Dials the members that are due, if this member belongs to them. A member that is still to be
+    /// added waits to be dialled; a removed member belongs to them until its removal is final.
+    pub fn redial(&mut self, roster: Roster<'_>, now: Time, out: &mut Vec<Output>) {
+        let belonged = roster.previous.is_some_and(|previous| previous.is_member(self.me));
+        if roster.members.is_member(self.me) || belonged || self.admission.is_empty() {
+            self.dial(roster.members, now, out);
+        } else {
+            self.forget_retries();
+        }
+    }
+}

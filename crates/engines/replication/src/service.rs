@@ -1,0 +1,267 @@
+//! The side of a leader-based engine that faces its service: views, forwarded requests and the
+//! reads of a follower.
+//!
+//! ```text
+//! replica's service     follower              leader      primary's service
+//!   Forward ----------->   | ---- Forward ----> | ------> Forwarded  (held until it is primary)
+//!   Answered <----------   | <--- Answer ------ | <------ Answer     (held until its commit index)
+//!   ReadRequested ----->   | ---- Request ----> |
+//!   ReadReady <---------   | <--- Response ---- |  once a quorum has confirmed the leadership
+//! ```
+//! Invariant: the service is a replica only while the member follows a leader on one connection.
+//! Messages on a lost connection are lost too, and the service learns that from the new view.
+
+use crate::links::{Links, Message};
+use crate::outputs::{emit, reject};
+use crate::reads::{ReadIndex, Reader};
+use crate::whole::Whole;
+use base::{Lsn, NodeId, Zxid};
+use broadcast::{Context, LinkId, Output, ReadLevel, Refusal, View};
+use bytes::Bytes;
+use std::collections::{BTreeMap, VecDeque};
+use trace::{Ensemble as Event, SyncMethod};
+
+/// The view of a member's service, the leader that the member follows, and pending requests.
+#[derive(Clone, Debug, Hash)]
+pub struct Service {
+    /// The last view that the service was given.
+    view: View,
+    following: Following,
+    /// The number of the last read request. Numbers are never reused, so a late response cannot be
+    /// mistaken for the response to a later request.
+    reads_sent: u64,
+    /// Requests that replicas forwarded to this leader before its service became primary.
+    held: Vec<(NodeId, LinkId, Bytes)>,
+}
+
+/// The state that a follower discards when it loses its leader or the leader's connection.
+#[derive(Clone, Debug, Default, Hash)]
+struct Following {
+    leader: Option<(NodeId, LinkId)>,
+    /// The service's reads that wait for the leader's response, by request number.
+    reads: BTreeMap<u64, Context>,
+    /// Answers from the primary, oldest first, each with the index to deliver before it.
+    answers: VecDeque<(u64, Bytes)>,
+    /// Whether this leader has sent a snapshot.
+    has_fetched: bool,
+    whole: Whole,
+}
+
+impl Default for Service {
+    fn default() -> Service {
+        let (following, held) = Default::default();
+        Service { view: View::WithoutQuorum, following, reads_sent: 0, held }
+    }
+}
+
+impl Service {
+    /// Whether the service may propose.
+    #[must_use]
+    #[inline]
+    pub fn is_primary(&self) -> bool {
+        matches!(self.view, View::Primary { .. })
+    }
+
+    /// Whether the service may serve clients, as primary or replica.
+    #[must_use]
+    pub fn is_serving(&self) -> bool {
+        self.is_primary() || self.primary_link().is_some()
+    }
+
+    /// The leader that this member follows, and the connection on which the leader sends.
+    #[must_use]
+    #[inline]
+    pub fn leader(&self) -> Option<(NodeId, LinkId)> {
+        self.following.leader
+    }
+
+    /// Whether this member follows a leader on this connection.
+    #[must_use]
+    #[inline]
+    pub fn follows(&self, link: LinkId) -> bool {
+        self.leader().is_some_and(|(_, on)| on == link)
+    }
+
+    /// The connection to the primary, if the service is a replica.
+    #[must_use]
+    #[inline]
+    pub fn primary_link(&self) -> Option<LinkId> {
+        self.leader().filter(|_| matches!(self.view, View::Replica { .. })).map(|(_, link)| link)
+    }
+
+    fn set_view(&mut self, view: View, out: &mut Vec<Output>) {
+        if std::mem::replace(&mut self.view, view) != view {
+            out.push(Output::View(view));
+        }
+    }
+
+    /// Stops the service without a change of role, as during a snapshot or leadership transfer.
+    /// Pending answers are dropped: the entries before them may never be delivered one by one.
+    pub fn suspend(&mut self, out: &mut Vec<Output>) {
+        self.following.answers.clear();
+        self.set_view(View::WithoutQuorum, out);
+    }
+
+    /// Stops the service and forgets the leader and all pending requests. The engine calls it
+    /// whenever it stops leading or following.
+    pub fn reset(&mut self, out: &mut Vec<Output>) {
+        (self.following, self.held) = Default::default();
+        self.suspend(out);
+    }
+
+    /// Stops the service permanently after a disk failure.
+    pub fn fail(&mut self, out: &mut Vec<Output>) {
+        self.following = Following::default();
+        self.set_view(View::Silent, out);
+    }
+
+    /// Lets the service propose, and hands it the requests that were held for it.
+    pub fn become_primary(&mut self, last: Zxid, links: &Links, out: &mut Vec<Output>) {
+        self.set_view(View::Primary { last }, out);
+        for (node, from, letter) in self.held.drain(..) {
+            if links.is_ready(from) {
+                out.push(Output::Forwarded { from, node, letter });
+            }
+        }
+    }
+
+    /// Hands a leader's service a forwarded request, or holds it until the service is primary.
+    #[inline]
+    pub fn forwarded(&mut self, node: NodeId, from: LinkId, letter: Bytes, out: &mut Vec<Output>) {
+        if self.is_primary() {
+            out.push(Output::Forwarded { from, node, letter });
+        } else {
+            self.held.push((node, from, letter));
+        }
+    }
+
+    /// Hands the primary a replica's response to a heartbeat.
+    pub fn touched(&self, node: NodeId, from: LinkId, letter: Bytes, out: &mut Vec<Output>) {
+        if self.is_primary() {
+            out.push(Output::HeartbeatHeard { from, node, letter });
+        }
+    }
+
+    /// Starts to follow a leader, or the same leader on a new connection.
+    pub fn follow(&mut self, leader: NodeId, link: LinkId, out: &mut Vec<Output>) {
+        self.reset(out);
+        self.following.leader = Some((leader, link));
+    }
+
+    /// Reports the loss of the leader in the trace, if this member follows one.
+    pub fn report_leader_lost(&self, reason: String, out: &mut Vec<Output>) {
+        if let Some((leader, _)) = self.leader() {
+            emit(Event::LeaderLost { leader, reason }, out);
+        }
+    }
+
+    /// Records a commit index from the leader. The first one is the target for catching up.
+    #[inline]
+    pub fn note_commit(&mut self, commit: u64) {
+        self.following.whole.says(commit);
+    }
+
+    /// Records a heartbeat from the leader. On a `beat` a replica is asked for its response.
+    pub fn heartbeat(&mut self, beat: bool, out: &mut Vec<Output>) {
+        self.following.whole.heartbeat();
+        if let Some(link) = self.primary_link().filter(|_| beat) {
+            out.push(Output::HeartbeatDue { link });
+        }
+    }
+
+    /// Records that a snapshot is installed. Returns whether it came from the current leader.
+    pub fn snapshot_installed(&mut self, link: LinkId) -> bool {
+        let is_from_leader = self.follows(link);
+        if is_from_leader {
+            (self.following.has_fetched, self.following.whole) = (true, Whole::Fetched);
+        }
+        is_from_leader
+    }
+
+    /// Whether a follower that has delivered the log up to this index and zxid has caught up. After
+    /// a snapshot this first asks the leader for its commit position, once `gate` is durable.
+    pub fn catch_up<M: Message + From<ReadIndex>>(
+        &mut self,
+        (committed, at): (u64, Zxid),
+        links: &mut Links,
+        gate: Lsn,
+        out: &mut Vec<Output>,
+    ) -> bool {
+        if let (Whole::Fetched, Some((_, link))) = (self.following.whole, self.leader()) {
+            let request = self.next_read(ReadLevel::Linearizable);
+            links.send(link, &M::from(request), gate, out);
+            self.following.whole = Whole::Asked(self.reads_sent);
+        }
+        self.following.whole.is_reached(committed, at)
+    }
+
+    /// Lets the service of a follower that has caught up serve as a replica.
+    pub fn become_replica(&mut self, period: u64, out: &mut Vec<Output>) {
+        let Some((leader, _)) = self.leader() else { return };
+        let method = if self.following.has_fetched { SyncMethod::Snap } else { SyncMethod::Diff };
+        emit(Event::Joined { leader, epoch: period.cast_signed(), method }, out);
+        self.set_view(View::Replica { primary: leader }, out);
+    }
+
+    /// Queues an answer from the primary until the log is delivered up to the index `after`.
+    #[inline]
+    pub fn queue_answer(&mut self, after: u64, letter: Bytes) {
+        if self.primary_link().is_some() {
+            self.following.answers.push_back((after, letter));
+        }
+    }
+
+    /// Hands the service the answers that waited for entries up to `committed`.
+    #[inline]
+    pub fn release_answers(&mut self, committed: u64, out: &mut Vec<Output>) {
+        let answers = &mut self.following.answers;
+        while let Some((_, letter)) = answers.pop_front_if(|(after, _)| *after <= committed) {
+            out.push(Output::Answered { letter });
+        }
+    }
+
+    /// Handles a read on a member that does not lead. A replica's own read is sent to the leader
+    /// once `gate` is durable; any other read is refused.
+    pub fn forward_read<M: Message + From<ReadIndex>>(
+        &mut self,
+        (reader, level): (Reader, ReadLevel),
+        links: &mut Links,
+        gate: Lsn,
+        out: &mut Vec<Output>,
+    ) {
+        match (reader, self.primary_link()) {
+            (Reader::Local(context), Some(link)) => {
+                links.send(link, &M::from(self.next_read(level)), gate, out);
+                self.following.reads.insert(self.reads_sent, context);
+            }
+            (Reader::Local(context), None) => reject(context, Refusal::NotPrimary, out),
+            (Reader::Remote(link, number), _) => {
+                let response = ReadIndex::Response { number, at: None };
+                links.send(link, &M::from(response), Lsn::ZERO, out);
+            }
+        }
+    }
+
+    fn next_read(&mut self, level: ReadLevel) -> ReadIndex {
+        self.reads_sent += 1;
+        ReadIndex::Request { number: self.reads_sent, level }
+    }
+
+    /// Handles the response to a read request, unless it is from a former leader.
+    pub fn read_answered(
+        &mut self,
+        link: LinkId,
+        number: u64,
+        at: Option<Zxid>,
+        out: &mut Vec<Output>,
+    ) {
+        if !self.follows(link) || self.following.whole.answered(number, at) {
+            return;
+        }
+        let Some(context) = self.following.reads.remove(&number) else { return };
+        match at {
+            Some(at_least) => out.push(Output::ReadReady { context, at_least }),
+            None => reject(context, Refusal::NotPrimary, out),
+        }
+    }
+}

@@ -1,0 +1,113 @@
+//! State transfer: a member whose next entry is compacted away receives a snapshot instead.
+//!
+//! 1. The sender announces the snapshot in a message. The connection then carries the snapshot in
+//!    the host's format, and after it messages again.
+//! 2. The receiver writes the new log base to its journal. The base takes effect only once the
+//!    snapshot is durable, so a crash leaves either the old log or the complete snapshot.
+//! 3. The host receives and installs the snapshot, and reports when it is durable.
+
+use crate::links::{Links, Message};
+use base::{Lsn, Time, Zxid};
+use broadcast::{LinkId, Output};
+use std::time::Duration;
+
+/// The snapshot that a member is receiving, if any. `B` is the log base after the snapshot.
+#[derive(Clone, Debug, Hash)]
+pub struct Fetching<B>(Option<Fetch<B>>);
+
+#[derive(Clone, Debug, Hash)]
+struct Fetch<B> {
+    link: LinkId,
+    base: B,
+    /// When bytes of the snapshot last arrived.
+    progressed_at: Time,
+    /// Whether all bytes have arrived. The snapshot is then installed even if the connection breaks.
+    is_complete: bool,
+}
+
+impl<B> Fetching<B> {
+    /// No transfer is in progress.
+    pub const IDLE: Fetching<B> = Fetching(None);
+
+    /// Whether a transfer is in progress.
+    #[must_use]
+    pub fn is_active(&self) -> bool {
+        self.0.is_some()
+    }
+
+    /// The connection on which the snapshot arrives.
+    #[must_use]
+    pub fn link(&self) -> Option<LinkId> {
+        self.0.as_ref().map(|fetch| fetch.link)
+    }
+
+    /// Has the host read the snapshot up to the zxid `at` from a connection.
+    pub fn begin(
+        &mut self,
+        link: LinkId,
+        (at, base): (Zxid, B),
+        links: &mut Links,
+        now: Time,
+        out: &mut Vec<Output>,
+    ) {
+        self.0 = Some(Fetch { link, base, progressed_at: now, is_complete: false });
+        links.flush(link, out);
+        out.push(Output::FetchSnapshot { link, at, rest: links.take_rest(link) });
+    }
+
+    /// Records that bytes arrived on a connection.
+    pub fn progressed(&mut self, link: LinkId, now: Time) {
+        if let Some(fetch) = self.on(link) {
+            fetch.progressed_at = now;
+        }
+    }
+
+    /// Whether bytes are still missing and none have arrived for `timeout`.
+    #[must_use]
+    pub fn is_stalled(&self, now: Time, timeout: Duration) -> bool {
+        self.0.as_ref().is_some_and(|f| !f.is_complete && now.since(f.progressed_at) >= timeout)
+    }
+
+    /// Records that the host has received the whole snapshot.
+    pub fn complete(&mut self, link: LinkId) {
+        if let Some(fetch) = self.on(link) {
+            fetch.is_complete = true;
+        }
+    }
+
+    /// Ends the transfer once the snapshot is durable, and returns the new log base.
+    pub fn finish(&mut self, link: LinkId) -> Option<B> {
+        self.0.take_if(|fetch| fetch.link == link).map(|fetch| fetch.base)
+    }
+
+    /// Aborts an incomplete transfer on a lost connection. Returns whether there was one.
+    pub fn abort(&mut self, link: LinkId) -> bool {
+        self.0.take_if(|fetch| fetch.link == link && !fetch.is_complete).is_some()
+    }
+
+    /// The host has refused the snapshot. Returns whether the engine must close the connection. A
+    /// complete snapshot has already replaced the old state, so failing to store it is fatal.
+    pub fn refused(&mut self, link: LinkId, reason: &str, out: &mut Vec<Output>) -> bool {
+        let Some(fetch) = self.on(link) else { return false };
+        if fetch.is_complete {
+            let reason = format!(
+                "the state that came could not be stored: {reason}. Mend the disk, and start again"
+            );
+            out.push(Output::Fatal { reason });
+        }
+        !fetch.is_complete
+    }
+
+    fn on(&mut self, link: LinkId) -> Option<&mut Fetch<B>> {
+        self.0.as_mut().filter(|fetch| fetch.link == link)
+    }
+}
+
+impl Links {
+    /// Sends the message that announces a snapshot, and has the host send the snapshot after it.
+    pub fn send_snapshot<M: Message>(&mut self, link: LinkId, message: &M, out: &mut Vec<Output>) {
+        self.send(link, message, Lsn::ZERO, out);
+        self.flush(link, out);
+        out.push(Output::SendSnapshot { link });
+    }
+}
