@@ -1,7 +1,7 @@
-//! Two proposers that block each other for ever, and how a random wait ends it.
+//! Two duelling proposers that livelock, and how random back-off resolves it.
 //!
-//! `cargo run -p paxos --example duel`. Member 1 wants "red", member 2 wants "blue", and each begins
-//! a higher ballot as soon as the other one has outbid it. Every message takes 10 ms here.
+//! Run it with `cargo run -p paxos --example duel`. Member 1 proposes "red" and member 2 "blue",
+//! and each starts a higher ballot as soon as the other has outbid it. Every message takes 10 ms.
 
 use base::{Lsn, Machine, NodeId, Rng, Time};
 use bytes::Bytes;
@@ -10,17 +10,17 @@ use paxos::synod::{Config, Input, Message, Output, Record, Synod};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-/// The duel is broken off when a ballot has this round.
+/// The duel is stopped at this round.
 const ROUNDS_MAX: u64 = 1000;
-/// So many rounds are printed.
+/// The number of rounds that are printed.
 const ROUNDS_SHOWN: u64 = 6;
 
 struct World {
     now: Time,
     members: BTreeMap<NodeId, Synod>,
-    /// Messages on their way: when they arrive, from whom, to whom.
+    /// Messages in flight: arrival time, sender and receiver.
     network: VecDeque<(Time, NodeId, NodeId, Message)>,
-    /// The highest ballot that somebody has begun.
+    /// The highest ballot started so far.
     ballot: Ballot,
 }
 
@@ -40,12 +40,12 @@ impl World {
     /// Gives a member one input, and performs all its outputs before the next one.
     fn give(&mut self, id: NodeId, input: Input) {
         let mut out = Vec::new();
-        self.members.get_mut(&id).expect("nobody leaves").handle(self.now, input, &mut out);
+        self.members.get_mut(&id).expect("no member leaves").handle(self.now, input, &mut out);
         let mut written = Lsn::ZERO;
         for output in out {
             match output {
-                // A real host writes the record to a file here and syncs it. Until that is done, it
-                // holds back the messages that name this record, or a later one, in `after`.
+                // A real host writes the record to a file here and fsyncs it. Until then it holds
+                // back the messages that name this record, or a later one, in `after`.
                 Output::Persist { lsn, .. } => written = lsn,
                 Output::Send { to, message, .. } => {
                     self.show(&message);
@@ -74,7 +74,7 @@ impl World {
         }
     }
 
-    /// Lets the next thing happen: a message arrives, or a member has waited long enough.
+    /// Runs the next event: a message arrives or a timer expires.
     fn step(&mut self) {
         let due = self.members.iter().filter_map(|(id, member)| Some((member.deadline()?, *id)));
         let due = due.min();

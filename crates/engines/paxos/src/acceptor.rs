@@ -1,9 +1,10 @@
-//! An acceptor: promises ballots, and reports what it has voted for.
+//! An acceptor: promises ballots and reports its votes.
 //!
-//! Invariants: it never votes in a lower ballot than it has promised, also across crashes, so a
-//! promise leaves only when it is durable. It reports all of its open votes before it promises. A slot
-//! that it knows to be chosen is not reported as empty: it says up to where all is chosen, and the
-//! proposer learns that first. Source: Lamport, "Paxos Made Simple", 2001, section 2.
+//! Invariants: it never votes in a lower ballot than it has promised, even across crashes, so a
+//! promise is sent only when it is durable. It reports all open votes before it promises. It never
+//! reports a chosen slot as empty: it reports the last chosen slot, and the proposer first learns
+//! the values up to there.
+//! Source: Lamport, "Paxos Made Simple", 2001, section 2.
 
 use crate::ballot::Ballot;
 use crate::engine::{Paxos, Role};
@@ -13,8 +14,8 @@ use base::{Lsn, NodeId, Time};
 use broadcast::{LinkId, Output};
 
 impl Paxos {
-    /// A proposer begins a ballot: promises it, refuses, or ignores who must not lead.
-    pub(crate) fn prepare_came(
+    /// Handles a `Prepare`: promises, refuses, or ignores a proposer that must not lead.
+    pub(crate) fn prepare_received(
         &mut self,
         from: NodeId,
         link: LinkId,
@@ -23,11 +24,11 @@ impl Paxos {
         out: &mut Vec<Output>,
     ) {
         self.core.seen = self.core.seen.max(ballot.round);
-        let is_stranger = founds && !self.core.log.members().1.is_voter(from);
-        if !self.core.votes() || is_stranger || ballot.node != from {
+        let is_outsider = founds && !self.core.log.members().1.is_voter(from);
+        if !self.core.votes() || is_outsider || ballot.node != from {
             return;
         }
-        let holds = !wanted && ballot > self.core.promised && self.holds_to_leader(now);
+        let holds = !wanted && ballot > self.core.promised && self.is_bound_to_leader(now);
         if ballot < self.core.promised || holds {
             let message = Message::Nack { ballot, promised: self.core.promised };
             return self.core.links.send(link, &message, self.core.hard, out);
@@ -35,16 +36,16 @@ impl Paxos {
         if ballot > self.core.promised {
             self.yield_to(ballot, out);
             let patience = self.core.config.limits.election_timeout;
-            self.core.around.defer(now + patience);
+            self.core.connectivity.defer(now + patience);
         }
         self.report(link, ballot, out);
     }
 
-    /// Whether this member leads or hears its leader, and so lets nobody else lead.
-    fn holds_to_leader(&self, now: Time) -> bool {
+    /// Whether this member leads or has recent contact with its leader, and so accepts no other.
+    fn is_bound_to_leader(&self, now: Time) -> bool {
         match &self.role {
             Role::Leading(_) => true,
-            Role::Following | Role::Preparing(_) => self.core.hears_leader(now),
+            Role::Following | Role::Preparing(_) => self.core.has_live_leader(now),
             Role::Silent => false,
         }
     }
@@ -60,8 +61,8 @@ impl Paxos {
         core.links.send(link, &message, core.hard, out);
     }
 
-    /// A proposer lacks slots that this member knows to be chosen.
-    pub(crate) fn learn_came(
+    /// Sends a proposer the chosen values that it lacks.
+    pub(crate) fn learn_received(
         &mut self,
         link: LinkId,
         (ballot, chosen): (Ballot, u64),

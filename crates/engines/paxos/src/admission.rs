@@ -1,4 +1,4 @@
-//! Follows this member's admission ([`replication::Admission`]), and handles the notes of other members.
+//! Reacts to changes of admission ([`replication::Admission`]) and handles the notes of peers.
 
 use crate::ballot::Ballot;
 use crate::engine::{Bad, Paxos, Role};
@@ -7,7 +7,7 @@ use broadcast::{LinkId, Output};
 use replication::Note;
 
 impl Paxos {
-    /// Follows a change of this member's admission, or of a connected member's.
+    /// Reacts to a change in the admission of this member or of a connected peer.
     pub(crate) fn review_admission(&mut self, now: Time, out: &mut Vec<Output>) {
         let core = &mut self.core;
         core.links.review(&core.log.members().1.configuration, now, &mut core.journal, out);
@@ -20,8 +20,8 @@ impl Paxos {
         }
     }
 
-    /// Tells a new leader the last chosen value, which it must have too.
-    pub(crate) fn tell_last_chosen(&mut self, link: LinkId, out: &mut Vec<Output>) {
+    /// Sends a new leader the last chosen value, so that it can detect divergence.
+    pub(crate) fn send_last_chosen(&mut self, link: LinkId, out: &mut Vec<Output>) {
         let index = self.core.log.chosen();
         if let Some(Ballot { round, node }) = self.core.log.proposer_of(index) {
             let note =
@@ -32,7 +32,7 @@ impl Paxos {
 
     /// # Errors
     /// If this member has diverged from its leader.
-    pub(crate) fn note_came(
+    pub(crate) fn note_received(
         &mut self,
         link: LinkId,
         note: Note,

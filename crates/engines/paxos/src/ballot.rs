@@ -1,20 +1,20 @@
-//! Ballots, and which value a proposer may propose in one.
+//! Ballots, and the rule for which value a proposer may propose.
 
 use base::NodeId;
 use std::fmt;
 
-/// The number of an attempt to have a value chosen. It belongs to one proposer, so that no two ever
-/// propose in the same ballot.
+/// The number of an attempt to have a value chosen. It belongs to one proposer, so no two proposers
+/// ever share a ballot.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Ballot {
-    /// Compared first. A proposer takes a larger one than it has ever seen.
+    /// Compared first. A proposer picks a round above all that it has seen.
     pub round: u64,
     /// The proposer.
     pub node: NodeId,
 }
 
 impl Ballot {
-    /// The ballot before all others, in which nobody proposes.
+    /// The lowest ballot, which no proposer uses.
     pub const ZERO: Ballot = Ballot { round: 0, node: NodeId(0) };
 
     /// The next ballot of this proposer, larger than `self`.
@@ -30,11 +30,11 @@ impl fmt::Display for Ballot {
     }
 }
 
-/// The vote with the highest ballot among those that acceptors have reported.
+/// The reported vote with the highest ballot.
 ///
 /// If a value may have been chosen in an earlier ballot, the highest vote that a quorum reports is
-/// for that value (Lamport, "Paxos Made Simple", 2001, section 2.2). So a proposer must take it, and
-/// is free only if nobody has voted.
+/// for that value (Lamport, "Paxos Made Simple", 2001, section 2.2). A proposer must therefore
+/// adopt it, and may pick its own value only if no vote was reported.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Highest<V>(Option<(Ballot, V)>);
 
@@ -52,13 +52,13 @@ impl<V> Highest<V> {
         }
     }
 
-    /// A look at the value that must be proposed; `None` if the proposer is free.
+    /// Borrows the value that must be proposed; `None` if the proposer may pick its own.
     #[must_use]
     pub fn get(&self) -> Option<&V> {
         self.0.as_ref().map(|(_, value)| value)
     }
 
-    /// The value that must be proposed; `None` if the proposer is free.
+    /// The value that must be proposed; `None` if the proposer may pick its own.
     #[must_use]
     pub fn value(self) -> Option<V> {
         self.0.map(|(_, value)| value)

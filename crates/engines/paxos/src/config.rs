@@ -1,4 +1,4 @@
-//! What the host gives an engine at its start: settings, and what is on the disk.
+//! The engine's startup inputs: its settings and its durable state.
 
 use crate::members::{Members, QuorumError};
 use base::{NodeId, Zxid};
@@ -8,32 +8,32 @@ use replication::{Configuration, Lease, Limits};
 /// The settings of one member's engine. They do not change while it runs.
 #[derive(Clone, Debug, Hash)]
 pub struct Config {
-    /// This member's id. It belongs to one disk for good: a member that is started with an empty
-    /// disk under its old id has forgotten its promises and votes. For a disk that was lost see
+    /// This member's id, which is permanently tied to one disk. A member started with its old id
+    /// and an empty disk has forgotten its promises and votes. For a lost disk see
     /// [`Durable::is_lost`].
     pub me: NodeId,
     /// A number that all members of one ensemble share and no other ensemble has. Connections
     /// between different clusters are refused, so a wrong address does no harm.
     pub cluster: u64,
-    /// The addresses on which this member accepts the others.
+    /// The addresses on which this member listens for peers.
     pub listen: Addresses,
-    /// The members until an item of the log names others; after that it is not looked at any more.
+    /// The members until an item in the log replaces them; after that this field is ignored.
     ///
-    /// The founding members must all be given the same one. A member that is added later is given
-    /// those that are there, without itself, so that it cannot found an ensemble of its own.
+    /// All founding members must get the same value. A member that is added later gets the existing
+    /// members without itself, so that it cannot found an ensemble of its own.
     pub initial: Configuration,
     /// How many voters must accept a value; 0 for a majority. See [`Config::with_accept`].
     pub(crate) accept: u16,
-    /// Among voters that could lead, the one with the largest number does. It takes over from a
-    /// leader with a smaller one as soon as it has all of the log. Default: 0.
+    /// Among the voters that could lead, the one with the highest priority does. It takes over from
+    /// a leader with a lower priority as soon as it has the whole log. Default: 0.
     pub priority: u32,
-    /// Finds the new members in an item that changes them; `None` for all other items. It is asked
-    /// about every item, so it must be quick, and must give the same answer on every member.
+    /// Extracts the new members from a reconfiguration item; `None` for all other items. It is
+    /// called for every item, so it must be fast, and must return the same result on every member.
     pub names: fn(&[u8]) -> Option<Configuration>,
-    /// Lets a leader answer linearizable reads at once while its lease lasts, and not after a round
-    /// of heartbeats. Default: `None`, because it trusts clocks: see [`Lease`].
+    /// Lets a leader answer linearizable reads without a heartbeat round while its lease lasts.
+    /// Default: `None`, because leases depend on clocks: see [`Lease`].
     pub lease: Option<Lease>,
-    /// Times and sizes.
+    /// Timeouts and size limits.
     pub limits: Limits,
 }
 
@@ -48,12 +48,13 @@ impl Config {
         Config { me, cluster, listen, initial, accept, priority, names, lease, limits }
     }
 
-    /// Has so many voters accept a value before it is chosen, instead of a majority. The fewer they
-    /// are, the sooner writes are done and the more voters may be away; but so many more must be
-    /// there when a new leader begins: all but one less than this number.
+    /// Sets how many voters must accept a value, instead of a majority. A smaller quorum makes
+    /// writes faster and lets them tolerate more failed voters, but a new leader needs `voters -
+    /// accept + 1` promises.
     ///
-    /// The ensemble remembers the number, and the leader changes it by an entry of the order. If
-    /// the voters differ, the largest number counts, and it shrinks only while all are connected.
+    /// The ensemble stores the size, and the leader changes it by a log entry. If the voters'
+    /// settings differ, the largest applies, and the size shrinks only while all voters are
+    /// connected.
     ///
     /// # Errors
     /// If the quorums would not intersect.
@@ -64,9 +65,8 @@ impl Config {
     }
 }
 
-/// What a member finds on its disk when it starts: all that its earlier run had made durable.
-/// Nothing of it may be left out; a member that forgets a promise or a vote can undo what was
-/// chosen.
+/// Everything that a member's previous run made durable. The host must pass all of it: a member
+/// that forgets a promise or a vote can undo a chosen value.
 #[derive(Clone, Debug, Default)]
 pub struct Durable {
     /// The register [`ROUND`]; 0 if it was never written.
@@ -75,17 +75,15 @@ pub struct Durable {
     pub node: i64,
     /// The register [`CHOSEN`]; 0 if it was never written.
     pub chosen: i64,
-    /// Every [`Record::Base`](broadcast::Record::Base) and
-    /// [`Record::Announced`](broadcast::Record::Announced) that is still there, in the order in
-    /// which they were written.
+    /// Every remaining [`Record::Base`](broadcast::Record::Base) and
+    /// [`Record::Announced`](broadcast::Record::Announced), in write order.
     pub bases: Vec<Base>,
     /// The records of votes by index, without a gap.
     pub slots: Vec<Slot>,
     /// The last zxid in the service's durable state. The engine delivers what follows it.
     pub applied: Zxid,
-    /// Whether this member had a disk before, and lost it. It has then forgotten its promises and
-    /// votes, so it only follows, until a leader has readmitted it. The register `lost` then
-    /// becomes 0.
+    /// Whether this member has lost its disk, and with it its promises and votes. It then only
+    /// follows until a leader readmits it, which sets the register `lost` to 0.
     pub is_lost: bool,
     /// The register [`HISTORY`]; 0 if it was never written.
     pub history: u64,
@@ -107,17 +105,16 @@ impl From<Log> for Durable {
     }
 }
 
-/// The register that holds the round of the ballot that was promised last.
+/// The register that holds the round of the last promised ballot.
 ///
-/// It is written before [`NODE`], and the promise is sent when both are durable. A crash between
-/// them leaves a promise of a ballot that nobody was told of, and that is not lower than the one
-/// before.
+/// It is written before [`NODE`], and the promise is sent when both are durable. A crash in between
+/// leaves a promise that was never sent and is not lower than the previous one.
 pub const ROUND: &str = "round";
 /// The register that holds the proposer of that ballot.
 pub const NODE: &str = "node";
-/// The register that holds a slot up to which this member's log holds what is chosen. It may be
-/// older than what the member knew: it saves work after a restart.
+/// The register that holds a slot up to which the log holds chosen values. It may lag, as it only
+/// saves work after a restart.
 pub const CHOSEN: &str = "chosen";
-/// The register that tells apart logs that began with different states. It is 0, or was never
-/// written, if the log began with nothing. Members with different histories refuse each other.
+/// The register that distinguishes logs that began with different imported states. It is 0 or unset
+/// if the log began empty. Members with different histories refuse each other.
 pub const HISTORY: &str = replication::History::REGISTER;

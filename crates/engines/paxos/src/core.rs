@@ -1,8 +1,8 @@
-//! What a member keeps whatever its role is: its promise, log, connections and timers.
+//! The state that every role uses: promise, log, connections and timers.
 
 use crate::ballot::Ballot;
 use crate::config::{CHOSEN, Config, Durable, NODE, ROUND};
-use crate::election::Surroundings;
+use crate::election::Connectivity;
 use crate::log::{Log, Mark, Parts};
 use crate::members::Members;
 use crate::message::Message;
@@ -13,21 +13,21 @@ use replication::{
 };
 use std::sync::Arc;
 
-/// What a member can wait for. Each timer is set or clear, and setting it again moves it.
+/// A member's timers. Setting a timer that is already set moves its deadline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum Timer {
-    /// Voters: they tell the others whom they hear.
+    /// Voters: send the next `Reach`.
     Reach,
-    /// Followers: the leader was not heard, or it is this member's turn to begin a ballot. Members
-    /// that prepare one: they give it up.
+    /// Followers: the leader is silent, or it is this member's turn to start a ballot. Proposers:
+    /// abandon the ballot.
     Election,
     /// Leaders: the next heartbeat.
     Heartbeat,
-    /// Leaders: nobody has taken over.
+    /// Leaders: the target of a handover has not taken over in time.
     HandOver,
-    /// Members that receive a state: they give up a transfer that stands still.
+    /// Members that receive a snapshot: send a keepalive, or abort a stalled transfer.
     Fetch,
-    /// The port could not be opened, and is tried again.
+    /// Retry a port that could not be bound.
     Listen,
 }
 
@@ -37,29 +37,29 @@ pub(crate) struct Core {
     pub(crate) config: Config,
     /// The highest ballot that this member has promised: it votes in no lower one.
     pub(crate) promised: Ballot,
-    /// The journal record that made the promise what it is. Whatever claims it waits until that is
-    /// durable.
+    /// The journal record that last changed the promise. Messages that depend on the promise wait
+    /// until it is durable.
     pub(crate) hard: Lsn,
-    /// The highest round that this member has heard of.
+    /// The highest round that this member has seen.
     pub(crate) seen: u64,
     pub(crate) journal: Persisted,
     pub(crate) log: Log,
     pub(crate) links: Links,
     pub(crate) rng: Rng,
     pub(crate) timers: Timers<Timer>,
-    /// The last slot up to which the log holds what the leader of the promised ballot proposes.
+    /// The last slot up to which the log matches the proposals of the promised ballot's leader.
     pub(crate) matched: u64,
     pub(crate) service: Service,
-    /// When a leader was last heard; `None` if this member need not hold to one any more.
-    pub(crate) heard: Option<Time>,
-    pub(crate) around: Surroundings,
+    /// When the leader last sent a message; `None` if this member is free to elect another.
+    pub(crate) last_contact: Option<Time>,
+    pub(crate) connectivity: Connectivity,
     /// The search for a leader, for the trace.
     pub(crate) search: Option<Search>,
-    /// The state that another member is sending in place of this one's.
+    /// The snapshot that is being received, with the log base and members after it.
     pub(crate) fetching: Fetching<(Mark, Members)>,
     /// [`Durable::history`].
     pub(crate) history: History,
-    /// What [`CHOSEN`] was last.
+    /// The last value written to [`CHOSEN`].
     noted: u64,
 }
 
@@ -90,9 +90,9 @@ impl Core {
         admission.set_origin(log.origin().unwrap_or_default(), log.last() > 0);
         admission.set_write_quorum(config.accept);
         let links = Links::new(config.me, config.cluster, config.limits.patience(), admission);
-        // A lease outlives the restart of a voter: this member may have answered the leader just
-        // before, so it lets nobody else lead for an election timeout.
-        let heard = (config.lease.is_some() && promised.round > 0).then_some(now);
+        // A lease outlives a voter's restart: this member may have just acknowledged a heartbeat,
+        // so it accepts no other leader for an election timeout.
+        let last_contact = (config.lease.is_some() && promised.round > 0).then_some(now);
         Ok(Core {
             config,
             promised,
@@ -106,16 +106,15 @@ impl Core {
             timers: Timers::default(),
             matched: 0,
             service: Service::default(),
-            heard,
-            around: Surroundings::default(),
+            last_contact,
+            connectivity: Connectivity::default(),
             search: None,
             fetching: Fetching::IDLE,
             history: History(history),
         })
     }
 
-    /// The history that greetings name: 0 while the log is empty, 1 if it began with nothing, else
-    /// the number of the state that it began with.
+    /// The history that this member announces in its greetings.
     pub(crate) fn history(&self) -> u64 {
         self.history.announced(self.log.last())
     }
@@ -128,7 +127,7 @@ impl Core {
         Arc::clone(self.log.members().1)
     }
 
-    /// Whether the last change of the members is settled: the new ones have chosen something.
+    /// Whether the last reconfiguration is settled: the new members have chosen a value.
     pub(crate) fn is_settled(&self) -> bool {
         self.log.chosen() > self.log.members().0 || self.log.members_before().is_none()
     }
@@ -138,15 +137,15 @@ impl Core {
         self.links.admission.votes()
     }
 
-    /// Whether the votes of members that have lost their disks count. They do if every voter must
-    /// accept a value: then this member has all that was chosen.
+    /// Whether the votes of lost members count. They do if every voter must accept a value, because
+    /// this member then holds all chosen values.
     pub(crate) fn counts_lost(&self) -> bool {
         let members = self.log.members().1;
         members.accept_size() == members.configuration.voters().count()
             && members.is_voter(self.me())
     }
 
-    /// Lets a log that is still empty begin with the same members as the others' logs.
+    /// Gives an empty log the same initial configuration as the peers' logs.
     pub(crate) fn take_origin(&mut self, out: &mut Vec<Output>) {
         if let Some(origin) = self.links.admission.take_origin()
             && self.log.set_origin(&origin, &mut self.journal, out)
@@ -155,8 +154,8 @@ impl Core {
         }
     }
 
-    /// Whether this member takes part in elections: as a voter, or as one that a change has removed
-    /// which is not settled. It may be the only one that knows of the change.
+    /// Whether this member takes part in elections: it is a voter, or was removed by a
+    /// reconfiguration that is not settled, which it may be the only member to know of.
     pub(crate) fn stands(&self) -> bool {
         let me = self.me();
         let voted = |before: &Arc<Members>| before.is_voter(me);
@@ -182,10 +181,11 @@ impl Core {
         self.hard <= self.journal.durable
     }
 
-    /// Notes that everything up to this slot is chosen.
+    /// Marks everything up to this slot as chosen.
     ///
-    /// A change of the members is written down at once, before any vote behind it. So a member that
-    /// has voted among the new ones knows them after a restart, also if all old ones are gone.
+    /// A chosen reconfiguration is persisted immediately, before any later vote. A member that has
+    /// voted in the new configuration thus knows it after a restart, even if all old members are
+    /// down.
     pub(crate) fn choose(&mut self, upto: u64, out: &mut Vec<Output>) {
         let before = self.log.members().0;
         self.log.choose(upto, &self.journal, out);
@@ -194,7 +194,7 @@ impl Core {
         }
     }
 
-    /// Writes down how far all is chosen, if that is not on the disk yet.
+    /// Persists the last chosen slot, if it has advanced.
     pub(crate) fn note_chosen(&mut self, out: &mut Vec<Output>) {
         let chosen = self.log.chosen();
         if chosen > self.noted && !self.fetching.is_active() {
@@ -203,10 +203,10 @@ impl Core {
         }
     }
 
-    /// Whether a leader was heard within an election timeout.
-    pub(crate) fn hears_leader(&self, now: Time) -> bool {
+    /// Whether the leader has sent a message within an election timeout.
+    pub(crate) fn has_live_leader(&self, now: Time) -> bool {
         let timeout = self.config.limits.election_timeout;
-        self.heard.is_some_and(|heard| now.since(heard) < timeout)
+        self.last_contact.is_some_and(|last_contact| now.since(last_contact) < timeout)
     }
 
     /// Sends a message to the primary, if the service is a replica.
@@ -216,8 +216,8 @@ impl Core {
         }
     }
 
-    /// Keeps the connections in line with the members: new ones are dialled as soon as the change is
-    /// chosen, removed ones are left when it is settled.
+    /// Dials new members as soon as the reconfiguration is chosen, and disconnects removed members
+    /// once it is settled.
     pub(crate) fn follow_members(&mut self, now: Time, out: &mut Vec<Output>) {
         let slot = self.log.members().0;
         if !self.links.is_following((slot, self.is_settled())) {

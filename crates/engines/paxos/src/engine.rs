@@ -1,8 +1,8 @@
-//! The engine: takes one input after the other, and leads it to the role that this member has.
+//! The engine: dispatches each input to the member's current role.
 //!
-//! Every member is an acceptor and a learner; what changes is whether it also proposes. After each
-//! input everything is settled that can follow from it, so no handler needs to know what else its
-//! change makes possible.
+//! Every member is an acceptor and a learner; the role determines whether it also proposes. After
+//! each input the `settle_*` methods perform all work that has become possible, so handlers need
+//! not know the consequences of their changes.
 
 use crate::ballot::Ballot;
 use crate::config::{Config, Durable};
@@ -19,34 +19,34 @@ use replication::{
 use std::collections::BTreeMap;
 use trace::Ensemble as Event;
 
-/// The engine of one member. [The crate's page](crate) says how to host it.
+/// The engine of one member. The [crate documentation](crate) explains how to host it.
 #[derive(Clone, Debug, Hash)]
 pub struct Paxos {
     pub(crate) core: Core,
     pub(crate) role: Role,
 }
 
-/// The role of a member, with what only that role knows.
+/// A member's role, with the state that only this role has.
 #[derive(Clone, Debug, Hash)]
 pub(crate) enum Role {
     /// It follows a leader, or looks for one.
     Following,
-    /// It prepares a ballot, to lead in it.
+    /// It runs phase 1 of a ballot.
     Preparing(Box<Proposer>),
     Leading(Box<Leader>),
-    /// The disk has failed. This member takes part in nothing until it is started again.
+    /// The disk has failed. The member is inactive until it is restarted.
     Silent,
 }
 
-/// Why a connection must be closed, in words for the trace.
+/// The reason for closing a connection, for the trace.
 pub(crate) type Bad = String;
 
 impl Paxos {
-    /// Starts a member from what is on its disk, as a follower that does not know a leader yet. A
-    /// new member starts from [`Durable::default`].
+    /// Starts a member from its durable state, as a follower without a leader. A new member starts
+    /// from [`Durable::default`].
     ///
     /// # Errors
-    /// If the log has a gap, or something in it cannot be read.
+    /// If the log has a gap or cannot be decoded.
     pub fn recover(
         config: Config,
         durable: Durable,
@@ -57,9 +57,8 @@ impl Paxos {
         Paxos::recover_at(config, durable, BTreeMap::new(), rng, now, out)
     }
 
-    /// As [`Paxos::recover`], but members are dialled at these addresses, and not at those in the
-    /// log, which may be out of date if all members have moved. Who votes is taken from the log
-    /// alone.
+    /// Like [`Paxos::recover`], but `addresses` override the members' addresses in the log, which
+    /// may be out of date if all members have moved. The set of voters is taken from the log alone.
     ///
     /// # Errors
     /// As for [`Paxos::recover`].
@@ -78,8 +77,8 @@ impl Paxos {
         Ok(Paxos::begin(core.map_err(Corrupt)?, addresses, now, out))
     }
 
-    /// As [`Paxos::recover_at`], for a host that gives back every register of the journal. The
-    /// ensemble then has an identity, and a member with an empty disk votes only if that is safe.
+    /// Like [`Paxos::recover_at`], for a host that passes back every journal register. The ensemble
+    /// then has an identity, and a member with an empty disk votes only if that is safe.
     ///
     /// # Errors
     /// As for [`Paxos::recover`].
@@ -115,19 +114,19 @@ impl Paxos {
         paxos
     }
 
-    /// Dials all members where the log says from now on. To be called when an item has named their
-    /// addresses that is newer than what [`Paxos::recover_at`] was given.
+    /// Uses the addresses in the log from now on. Call it when an item has set newer addresses than
+    /// those passed to [`Paxos::recover_at`].
     pub fn follow_addresses_of_log(&mut self) {
         self.core.links.addresses.clear();
     }
 
-    /// Replaces the source of randomness. For hosts that explore every schedule, and so must decide
-    /// themselves what is drawn.
+    /// Replaces the source of randomness, for hosts that explore every schedule and must control
+    /// each draw.
     pub fn reseed(&mut self, rng: Rng) {
         self.core.rng = rng;
     }
 
-    /// Follows, and knows no leader yet.
+    /// Becomes a follower without a leader.
     pub(crate) fn become_follower(&mut self, out: &mut Vec<Output>) {
         let core = &mut self.core;
         if matches!(self.role, Role::Leading(_)) {
@@ -140,7 +139,7 @@ impl Paxos {
         self.role = Role::Following;
     }
 
-    /// Promises a ballot of another member, and leads or follows nobody in a lower one any more.
+    /// Promises another member's ballot, and stops leading or following in a lower one.
     pub(crate) fn yield_to(&mut self, ballot: Ballot, out: &mut Vec<Output>) {
         let reason = format!("ballot {ballot} has begun");
         if let Role::Leading(leader) = &self.role {
@@ -149,11 +148,11 @@ impl Paxos {
             self.core.service.report_leader_lost(reason, out);
         }
         self.core.promise(ballot, out);
-        self.core.heard = None;
+        self.core.last_contact = None;
         self.become_follower(out);
     }
 
-    /// Handles every message that is complete with these bytes.
+    /// Handles every message that these bytes complete.
     pub(crate) fn received(
         &mut self,
         link: LinkId,
@@ -174,17 +173,17 @@ impl Paxos {
                 }
                 Next::Greeted => {
                     if let Some(node) = self.core.links.node(link) {
-                        self.core.around.forget(node); // it has begun anew
+                        self.core.connectivity.forget(node); // it has reconnected
                     }
                     self.review_admission(now, out);
-                    self.look_at_links(now, out);
+                    self.check_links(now, out);
                     Ok(())
                 }
                 Next::Changed => {
                     self.review_admission(now, out);
                     Ok(())
                 }
-                Next::Note(note) => self.note_came(link, note, out),
+                Next::Note(note) => self.note_received(link, note, out),
                 Next::Bad(reason) => Err(reason),
             };
             if let Err(reason) = result {
@@ -193,7 +192,7 @@ impl Paxos {
         }
     }
 
-    /// Closes a connection because of what came on it, or did not come.
+    /// Closes a connection after a protocol error or a timeout.
     pub(crate) fn refuse(
         &mut self,
         link: LinkId,
@@ -219,7 +218,7 @@ impl Paxos {
         if is_needed && members.is_voter(node) {
             self.ask_promise(link, out);
         }
-        self.leads_on(node, link, out);
+        self.announce_leadership(node, link, out);
     }
 
     fn link_down(&mut self, link: LinkId, reason: String, now: Time, out: &mut Vec<Output>) {
@@ -227,28 +226,28 @@ impl Paxos {
         let core = &mut self.core;
         match core.links.down(link, now, &mut core.rng) {
             Some((node, true)) => {
-                self.learns_anew(node);
+                self.retry_learning(node);
                 self.forget_promise(node);
-                self.led_lost(node, reason.clone(), out);
+                self.follower_lost(node, reason.clone(), out);
             }
-            Some((node, false)) => core.around.forget(node),
+            Some((node, false)) => core.connectivity.forget(node),
             None => {}
         }
-        self.look_at_leader(reason, now, out);
+        self.check_leader_link(reason, now, out);
     }
 
-    /// A member has connected anew, which closed its earlier connections: the leader's may be among
-    /// them, or the one on which a state was coming.
-    fn look_at_links(&mut self, now: Time, out: &mut Vec<Output>) {
+    /// A peer has reconnected, which closed its earlier connections. These may include the leader's
+    /// connection or that of an incoming snapshot.
+    fn check_links(&mut self, now: Time, out: &mut Vec<Output>) {
         if let Some(link) = self.core.fetching.link()
             && !self.core.links.is_ready(link)
         {
             self.fetch_lost(link, out);
         }
-        self.look_at_leader("it connected again".to_owned(), now, out);
+        self.check_leader_link("the peer reconnected".to_owned(), now, out);
     }
 
-    fn look_at_leader(&mut self, reason: String, now: Time, out: &mut Vec<Output>) {
+    fn check_leader_link(&mut self, reason: String, now: Time, out: &mut Vec<Output>) {
         if self.core.service.leader().is_some_and(|(_, link)| !self.core.links.is_ready(link)) {
             self.leader_lost(reason, now, out);
         }
@@ -264,10 +263,10 @@ impl Paxos {
         out: &mut Vec<Output>,
     ) -> Result<(), Bad> {
         if let Some(ballot) = message.leads() {
-            let counts = self.hear_leader(from, link, ballot, now, out)?;
-            // A state that is not read off the connection would be taken for messages.
+            let counts = self.leader_contacted(from, link, ballot, now, out)?;
+            // A snapshot that is not read off the connection would be misread as messages.
             if !counts && matches!(message, Message::State { .. }) {
-                return Err(format!("ballot {ballot} is over"));
+                return Err(format!("ballot {ballot} is stale"));
             }
             if !counts {
                 return Ok(());
@@ -276,7 +275,7 @@ impl Paxos {
         if let Some(ballot) = message.follows()
             && !matches!(&self.role, Role::Leading(leader) if leader.ballot == ballot)
         {
-            return Ok(()); // it answers an earlier ballot
+            return Ok(()); // a response to an earlier ballot
         }
         self.take(from, link, message, now, out)
     }
@@ -291,32 +290,32 @@ impl Paxos {
     ) -> Result<(), Bad> {
         match message {
             Message::Reach(reach) => {
-                self.reach_heard(from, reach, now, out);
+                self.reach_received(from, reach, now, out);
                 self.reach_back(from, link, now, out);
             }
-            Message::ReachBack(reach) => self.reach_heard(from, reach, now, out),
+            Message::ReachBack(reach) => self.reach_received(from, reach, now, out),
             Message::Prepare { ballot, founds, wanted } => {
-                self.prepare_came(from, link, (ballot, founds, wanted), now, out);
+                self.prepare_received(from, link, (ballot, founds, wanted), now, out);
             }
-            Message::Report { ballot, run } => self.report_came(from, ballot, run),
+            Message::Report { ballot, run } => self.report_received(from, ballot, run),
             Message::Promise { ballot, chosen } => {
-                self.promise_came(from, (ballot, chosen), out);
+                self.promise_received(from, (ballot, chosen), out);
             }
             Message::Nack { ballot, promised } => {
-                self.nack_came(from, (ballot, promised), now, out);
+                self.nack_received(from, (ballot, promised), now, out);
             }
-            Message::Learn { ballot, chosen } => self.learn_came(link, (ballot, chosen), out),
+            Message::Learn { ballot, chosen } => self.learn_received(link, (ballot, chosen), out),
             Message::Learned { run } => self.learned(from, run, now, out)?,
             Message::LearnedState(begin) => self.learned_state(from, link, *begin, now, out)?,
             Message::State { begin, .. } => self.fetch(link, *begin, now, out)?,
             Message::Lead { chosen, round, beat, .. } => {
-                self.lead_came(link, (chosen, round), beat, out);
+                self.lead_received(link, (chosen, round), beat, out);
             }
-            Message::Led { round, .. } => self.led_came(from, round, now),
+            Message::Led { round, .. } => self.led_received(from, round, now),
             Message::Follow { upto, votes, .. } => {
-                self.follow_came(from, (upto, votes), now, out)?
+                self.follow_received(from, (upto, votes), now, out)?
             }
-            Message::Accept { chosen, run } => self.accept_came(link, (chosen, run), out)?,
+            Message::Accept { chosen, run } => self.accept_received(link, (chosen, run), out)?,
             Message::Accepted { upto, .. } => self.accepted(from, upto, now, out)?,
             Message::Chosen { chosen, .. } => self.chosen_upto(chosen, out),
             Message::HandOver { .. } => {
@@ -336,7 +335,7 @@ impl Paxos {
                 self.core.service.queue_answer(behind, letter);
                 self.core.service.release_answers(self.core.log.chosen(), out);
             }
-            Message::Greeting(..) => unreachable!("the connections greet by themselves"),
+            Message::Greeting(..) => unreachable!("`Links` handles greetings"),
         }
         Ok(())
     }
@@ -356,7 +355,7 @@ impl Paxos {
             }
         }
         for link in self.core.links.silent(now) {
-            self.refuse(link, "it did not say whose it is".to_owned(), now, out);
+            self.refuse(link, "the handshake timed out".to_owned(), now, out);
         }
         self.review_admission(now, out);
         self.core.redial(now, out);
@@ -366,23 +365,24 @@ impl Paxos {
     fn election_due(&mut self, now: Time, out: &mut Vec<Output>) {
         match &self.role {
             Role::Following if self.core.service.leader().is_some() => {
-                self.core.heard = None;
-                self.leader_lost("it says nothing".to_owned(), now, out);
+                self.core.last_contact = None;
+                self.leader_lost("the leader timed out".to_owned(), now, out);
             }
-            Role::Preparing(_) => self.ballot_in_vain(now, out),
+            Role::Preparing(_) => self.abandon_ballot(now, out),
             Role::Following | Role::Leading(_) | Role::Silent => {}
         }
     }
 
-    /// Tells a leader that sends its state that this member is alive.
-    pub(crate) fn show_life(&mut self, link: LinkId, now: Time, out: &mut Vec<Output>) {
+    /// Keeps the leader's connection, or this member's own ballot, alive during a snapshot
+    /// transfer.
+    pub(crate) fn keep_alive(&mut self, link: LinkId, now: Time, out: &mut Vec<Output>) {
         let core = &mut self.core;
         match &self.role {
             Role::Following if core.service.follows(link) => {
                 let message = Message::Led { ballot: core.promised, round: 0 };
                 core.links.send(link, &message, core.hard, out);
             }
-            // A proposer that learns goes on as long as something comes.
+            // A proposer keeps its ballot while the transfer makes progress.
             Role::Preparing(_) => {
                 let patience = core.config.limits.election_timeout;
                 core.timers.set(Timer::Election, now + patience);
@@ -391,14 +391,14 @@ impl Paxos {
         }
     }
 
-    /// Takes part in nothing more: after a failed write nobody knows what is on the disk.
+    /// Stops all activity, because the content of the disk is unknown after a failed write.
     fn disk_failed(&mut self, out: &mut Vec<Output>) {
         self.role = Role::Silent;
         self.core.links.end(out);
         self.core.service.fail(out);
     }
 
-    fn hear(&mut self, now: Time, input: Input, out: &mut Vec<Output>) {
+    fn dispatch(&mut self, now: Time, input: Input, out: &mut Vec<Output>) {
         match input {
             Input::TimerExpired => self.expired(now, out),
             Input::Proposed(proposals) => self.propose(proposals, out),
@@ -438,8 +438,8 @@ impl Paxos {
             Input::SnapshotRefused { link, reason } => {
                 self.snapshot_refused(link, reason, now, out);
             }
-            // Paxos never asks for these. The state holds only what is chosen, so it never goes
-            // back; and members are served from memory, or with the state.
+            // Paxos never requests these. The state holds only chosen values and is never rolled
+            // back, and members are served from memory or by snapshot.
             Input::ResetDone { .. } | Input::ResetFailed { .. } | Input::LogRead { .. } => {}
         }
     }
@@ -454,7 +454,7 @@ impl Machine for Paxos {
             return replication::decline(input, out);
         }
         self.core.links.history = self.core.history();
-        self.hear(now, input, out);
+        self.dispatch(now, input, out);
         self.settle_proposer(now, out);
         self.settle_leader(now, out);
         self.settle_follower(out);

@@ -1,8 +1,8 @@
-//! A follower: votes for what its leader proposes, and gives its service what is chosen.
+//! A follower: votes for its leader's proposals and delivers the chosen values.
 //!
-//! Members without a vote follow in the same way; the leader does not count them. Invariant: a vote is
-//! acknowledged only when it is durable, and a slot counts as chosen only if the value here is known
-//! to be the leader's: an older vote may be for another value.
+//! Non-voters follow in the same way, but the leader does not count them.
+//! Invariants: a vote is acknowledged only when it is durable. A slot is marked chosen only if its
+//! local value is known to be the leader's, because an older vote may be for another value.
 
 use crate::ballot::Ballot;
 use crate::core::Timer;
@@ -15,12 +15,12 @@ use replication::emit;
 use trace::Ensemble as Event;
 
 impl Paxos {
-    /// A message came that only a leader sends. Returns whether its ballot counts; this member then
-    /// follows the sender.
+    /// Handles the ballot of a message that only a leader sends. Returns whether the ballot is
+    /// current, in which case this member follows the sender.
     ///
     /// # Errors
-    /// If no correct member could send it.
-    pub(crate) fn hear_leader(
+    /// If no correct member could have sent the message.
+    pub(crate) fn leader_contacted(
         &mut self,
         from: NodeId,
         link: LinkId,
@@ -34,7 +34,7 @@ impl Paxos {
             return Ok(false);
         }
         if ballot.node != from || from == self.core.me() {
-            return Err(format!("member {} leads in ballot {ballot}", from.0));
+            return Err(format!("member {} claims to lead ballot {ballot}", from.0));
         }
         if ballot > self.core.promised {
             self.yield_to(ballot, out);
@@ -48,27 +48,27 @@ impl Paxos {
         if is_new {
             self.follow(from, link, out);
         }
-        (self.core.heard, self.core.search) = (Some(now), None);
+        (self.core.last_contact, self.core.search) = (Some(now), None);
         self.core.timers.set(Timer::Election, now + self.core.config.limits.election_timeout);
         Ok(true)
     }
 
-    /// Begins to follow, and tells the leader from where on it must send.
+    /// Starts to follow a leader, and reports from which slot it must send.
     fn follow(&mut self, leader: NodeId, link: LinkId, out: &mut Vec<Output>) {
         let core = &mut self.core;
         core.service.follow(leader, link, out);
-        core.around.settle();
-        core.around.note_leader(leader);
+        core.connectivity.settle();
+        core.connectivity.note_leader(leader);
         let epoch = core.promised.round.cast_signed();
         emit(Event::EpochPromised { leader, epoch }, out);
         if !self.core.fetching.is_active() {
-            self.tell_last_chosen(link, out);
-            self.tell_progress(link, out);
+            self.send_last_chosen(link, out);
+            self.send_position(link, out);
         }
     }
 
-    /// Tells the leader how far this member's log is the leader's. That is durable by then.
-    pub(crate) fn tell_progress(&mut self, link: LinkId, out: &mut Vec<Output>) {
+    /// Reports how far this member's log matches the leader's, once that is durable.
+    pub(crate) fn send_position(&mut self, link: LinkId, out: &mut Vec<Output>) {
         let core = &mut self.core;
         core.matched = core.matched.max(core.log.chosen());
         let (ballot, upto, votes) = (core.promised, core.matched, core.votes());
@@ -79,8 +79,8 @@ impl Paxos {
     /// Votes for a run of values.
     ///
     /// # Errors
-    /// If they leave a gap.
-    pub(crate) fn accept_came(
+    /// If the run would leave a gap in the log.
+    pub(crate) fn accept_received(
         &mut self,
         link: LinkId,
         (chosen, run): (u64, Run),
@@ -89,28 +89,28 @@ impl Paxos {
         let Role::Following = self.role else { return Ok(()) };
         let core = &mut self.core;
         if core.fetching.is_active() {
-            return Ok(()); // nothing is logged behind a state that is to come
+            return Ok(()); // nothing is appended while a snapshot is incoming
         }
         let (first, last, ballot) = (run.first, run.last(), run.ballot);
         if first > core.matched + 1 || last < first {
-            return Err(format!("slots {first} to {last} do not go on from {}", core.matched));
+            return Err(format!("slots {first} to {last} do not follow slot {}", core.matched));
         }
         core.service.note_commit(chosen);
-        // What is chosen before must count first: see `Core::choose`.
+        // Earlier chosen slots must take effect first: see `Core::choose`.
         core.choose(chosen.min(core.matched), out);
         core.log.accept(run, Vec::new(), &mut core.journal, out);
         core.matched = core.matched.max(last);
         self.chosen_upto(chosen, out);
-        // The run may go on behind a change of the members. What is written of that must be durable
-        // as well: the old members may be gone as soon as this vote counts.
+        // The run may extend past a reconfiguration, whose record must be durable too: the old
+        // members may shut down as soon as this vote counts.
         let core = &mut self.core;
         let after = core.journal.lsn;
         core.links.send(link, &Message::Accepted { ballot, upto: last }, after, out);
         Ok(())
     }
 
-    /// The leader knows that everything up to this slot is chosen. That counts as far as this log is
-    /// known to be the leader's.
+    /// Marks the slots up to the leader's last chosen one as chosen, but only as far as this log is
+    /// known to match the leader's.
     pub(crate) fn chosen_upto(&mut self, chosen: u64, out: &mut Vec<Output>) {
         let Role::Following = self.role else { return };
         self.core.service.note_commit(chosen);
@@ -122,7 +122,7 @@ impl Paxos {
     }
 
     /// Answers the leader's heartbeat.
-    pub(crate) fn lead_came(
+    pub(crate) fn lead_received(
         &mut self,
         link: LinkId,
         (chosen, round): (u64, u64),
@@ -136,8 +136,8 @@ impl Paxos {
         core.service.heartbeat(beat, out);
     }
 
-    /// Lets the service begin once it has applied all that was chosen when this member joined, and a
-    /// value that the leader itself has proposed first.
+    /// Lets the service serve once it has applied everything that was chosen when this member
+    /// joined, including a value that originates from the current leader.
     pub(crate) fn settle_follower(&mut self, out: &mut Vec<Output>) {
         let core = &mut self.core;
         let Some((_, link)) = core.service.leader() else { return };
@@ -146,23 +146,25 @@ impl Paxos {
         }
         let place = core.log.place();
         let position = (core.log.chosen(), place.at);
-        let is_whole = core.service.catch_up::<Message>(position, &mut core.links, core.hard, out);
-        // Operators take a member that serves for one that votes. Older leaders readmit nobody.
+        let is_caught_up =
+            core.service.catch_up::<Message>(position, &mut core.links, core.hard, out);
+        // Operators assume that a serving member votes. Leaders of older releases never readmit.
         let is_admitted = core.votes() || core.links.peer_votes(link).is_none();
-        if is_whole && is_admitted && core.is_settled() && place.origin == Some(core.promised) {
+        if is_caught_up && is_admitted && core.is_settled() && place.origin == Some(core.promised) {
             core.service.become_replica(core.promised.round, out);
         }
     }
 
-    /// The leader or its connection is gone. Without leases this member need not hold to it any more.
+    /// Handles the loss of the leader or its connection. Without leases this member is free
+    /// immediately.
     pub(crate) fn leader_lost(&mut self, reason: String, now: Time, out: &mut Vec<Output>) {
         self.core.service.report_leader_lost(reason, out);
         self.core.service.reset(out);
         self.core.timers.clear(Timer::Election);
         if self.core.config.lease.is_none() {
-            self.core.heard = None;
-        } else if let Some(heard) = self.core.heard {
-            let free = heard + self.core.config.limits.election_timeout;
+            self.core.last_contact = None;
+        } else if let Some(last_contact) = self.core.last_contact {
+            let free = last_contact + self.core.config.limits.election_timeout;
             self.core.timers.set(Timer::Election, free.max(now));
         }
     }

@@ -1,4 +1,4 @@
-//! The messages as bytes. [`replication::frames`] says how a frame looks, [`Message`] what each means.
+//! The wire encoding of [`Message`]. [`replication::frames`] describes the framing.
 
 use crate::ballot::Ballot;
 use crate::election::Reach;
@@ -127,8 +127,8 @@ impl Message {
     }
 }
 
-/// A leader's frame of new values, and the run in it. The journal and all acceptors get these bytes,
-/// so that they are written once. `size` is about what the values take.
+/// Encodes an `Accept` and returns the frame and the run within it. The journal and all acceptors
+/// share these bytes. `size` estimates the size of the values.
 pub(crate) fn accept_frame(
     chosen: u64,
     (ballot, first): (Ballot, u64),
@@ -146,10 +146,10 @@ pub(crate) fn accept_frame(
     });
     let frame = Bytes::from(out);
     let run = frame.slice(ACCEPT_OVERHEAD - RUN_OVERHEAD..);
-    (frame, written.expect("the body is put at once").run(run))
+    (frame, written.expect("`frame` calls the closure").run(run))
 }
 
-/// What frames say, for people.
+/// A human-readable description of the messages in these frames.
 #[must_use]
 #[allow(clippy::wildcard_enum_match_arm)] // the others are short
 pub fn show(bytes: &Bytes) -> String {
@@ -163,18 +163,18 @@ pub fn show(bytes: &Bytes) -> String {
     Message::decode_all(bytes).iter().map(show).collect()
 }
 
-/// What a frame says of the disk of its sender: it must be so by then.
+/// A claim about the sender's disk, which must be true when the frame is sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Claim {
-    /// It promises this ballot.
+    /// The sender has promised this ballot.
     Promised(Ballot),
-    /// It has voted in this ballot, or knows what is chosen, up to this slot.
+    /// Up to this slot the sender has voted in this ballot or knows the chosen values.
     Accepted(Ballot, u64),
 }
 
-/// The claims in these frames. Tests compare them with the sender's disk when the frames leave.
+/// The claims in these frames. Tests check them against the sender's disk at the time of sending.
 #[must_use]
-#[allow(clippy::wildcard_enum_match_arm)] // nothing else rests on the disk
+#[allow(clippy::wildcard_enum_match_arm)] // no other message depends on the disk
 pub fn claims(bytes: &Bytes) -> Vec<Claim> {
     let claim = |message| match message {
         Message::Promise { ballot, .. } | Message::Led { ballot, .. } => {
@@ -207,7 +207,7 @@ fn put_reach(out: &mut Vec<u8>, kind: u8, reach: &Reach) {
     out.put_slice(&[kind, u8::from(reach.is_free)]);
     out.put_u32_le(reach.priority);
     put_words(out, &[reach.round, reach.chosen]);
-    reach.hears.iter().for_each(|node| out.put_u64_le(node.0));
+    reach.receives_from.iter().for_each(|node| out.put_u64_le(node.0));
 }
 
 fn put_begin(out: &mut Vec<u8>, begin: &Begin) {
@@ -224,7 +224,7 @@ fn read(frame: &Bytes, body: &mut &[u8]) -> Result<Message, &'static str> {
     let kind = byte(body)?;
     Ok(match kind {
         Greeting::HELLO => {
-            *body = body.strip_prefix(&MAGIC).ok_or("it does not begin as Paxos' peers do")?;
+            *body = body.strip_prefix(&MAGIC).ok_or("the peer is not a Paxos member")?;
             let (greeting, [to]) = (Greeting::read(body)?, words(body)?);
             Message::Greeting(greeting, Some(NodeId(to)))
         }
@@ -287,7 +287,7 @@ fn read(frame: &Bytes, body: &mut &[u8]) -> Result<Message, &'static str> {
             Message::Answer { ballot, behind, letter: rest(frame, body) }
         }
         TOUCH => Message::Touch { ballot: ballot(body)?, letter: rest(frame, body) },
-        _ => return Err("it is of no kind that there is"),
+        _ => return Err("unknown message kind"),
     })
 }
 
@@ -296,23 +296,24 @@ fn reach(body: &mut &[u8]) -> Result<Reach, &'static str> {
     let (priority, rest) = body.split_first_chunk().ok_or(replication::frames::SHORT)?;
     *body = rest;
     let [round, chosen] = numbers(body)?;
-    let mut hears = Vec::new();
-    while !body.is_empty() && hears.len() < replication::MEMBERS_MAX {
+    let mut receives_from = Vec::new();
+    while !body.is_empty() && receives_from.len() < replication::MEMBERS_MAX {
         let [node] = words(body)?;
-        hears.push(NodeId(node));
+        receives_from.push(NodeId(node));
     }
-    Ok(Reach { round, chosen, priority: u32::from_le_bytes(*priority), is_free, hears })
+    Ok(Reach { round, chosen, priority: u32::from_le_bytes(*priority), is_free, receives_from })
 }
 
 fn begin(body: &mut &[u8]) -> Result<Begin, &'static str> {
     let [history] = words(body)?;
     let [at] = numbers(body)?;
     let mark = Mark::read(body, Zxid(at.cast_signed()))?;
-    let members = Members::decode(std::mem::take(body)).map_err(|_| "it names no good members")?;
+    let members =
+        Members::decode(std::mem::take(body)).map_err(|_| "its configuration is invalid")?;
     Ok(Begin { history, mark, members })
 }
 
-/// What an `Accept` takes beside its values, header included, in bytes.
+/// The bytes of an `Accept` besides its values, including the header.
 pub(crate) const ACCEPT_OVERHEAD: usize = HEADER + 1 + 8 + RUN_OVERHEAD;
 
 /// The first bytes of a `Hello`, which identify the engine.

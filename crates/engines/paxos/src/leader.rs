@@ -1,10 +1,10 @@
-//! A leader: has values chosen in consecutive slots of its ballot, and steps down when it hears too
-//! few voters to choose anything.
+//! A leader: has values chosen in consecutive slots of its ballot, and steps down when it loses
+//! contact with an accept quorum.
 //!
-//! Invariants: it proposes one value in a slot of its ballot. It proposes behind a change of the
-//! members only when that is chosen, and when enough of the new members have promised its ballot. Its
-//! service becomes primary once everything that it inherits is chosen and applied, and a no-op of its
-//! own behind that.
+//! Invariants: it proposes one value per slot in its ballot. It proposes after a reconfiguration
+//! only when that is chosen and enough of the new members have promised the ballot. Its service
+//! becomes primary once all inherited values, and a no-op of its own after them, are chosen and
+//! applied.
 
 mod handover;
 mod members;
@@ -31,40 +31,41 @@ pub use replication::Replication;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use trace::Ensemble as Event;
 
-/// What a leader knows. A new leadership begins with none of it.
+/// The state of one leadership.
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct Leader {
     pub(crate) ballot: Ballot,
-    /// All other members, and those that are being removed.
+    /// All other members, including those that are being removed.
     pub(crate) peers: BTreeMap<NodeId, Progress>,
-    /// The voters that have promised the ballot, and of which this leader has heard all votes.
+    /// The voters that have promised the ballot and whose votes this leader has recorded
+    /// completely.
     pub(crate) promised: BTreeSet<NodeId>,
     /// Voters whose promises are known to have held at the same time; see [`promises`].
     confirmed: BTreeSet<NodeId>,
     /// The round of heartbeats whose answers confirm `promised`, once it has begun.
     confirming: Option<u64>,
-    /// Acceptors of which it has not heard some votes, because it had enough promises. What they
-    /// promise next says nothing of these.
-    pub(crate) unheard: BTreeSet<NodeId>,
-    /// What acceptors have reported for slots that are not proposed in this ballot yet.
+    /// Acceptors whose reports were discarded because the leader already had enough promises. Their
+    /// next promise is therefore incomplete.
+    pub(crate) unreported: BTreeSet<NodeId>,
+    /// The reported votes for slots that are not yet proposed in this ballot.
     pub(crate) reports: Reports,
     /// The last slot that is proposed in this ballot, or was known to be chosen before it.
     pub(crate) proposed: u64,
-    /// The last slot whose value is durable here, as far as this member counts for a quorum.
+    /// The last slot that is durable locally, which is this member's share of a quorum.
     own: u64,
-    /// Whether nothing has come since it was last counted who has accepted what.
+    /// Whether no acknowledgement has changed since the quorum was last computed.
     is_counted: bool,
-    /// Records that are on their way to this member's disk, each with its last slot.
+    /// Journal records that are not durable yet, each with its last slot.
     written: VecDeque<(Lsn, u64)>,
     /// The first no-op of this leader; 0 if it is not proposed yet.
     first: u64,
-    /// A change of the members that is not settled, in this slot. Nothing is proposed behind it
-    /// before it is chosen.
+    /// The slot of a reconfiguration that is not settled. No later slot is proposed until it is
+    /// chosen.
     barrier: Option<u64>,
-    /// Whether the last proposed value is this leader's own, and changes no members: then items may
-    /// follow it. An item behind another leader's value would be void.
+    /// Whether items may be proposed next: the last proposed value is this leader's own and is no
+    /// reconfiguration. An item after another leader's value would be void.
     is_open: bool,
-    /// Proposals that wait for that.
+    /// Proposals that wait for a slot.
     waiting: VecDeque<Proposal>,
     /// The bytes of their items.
     waiting_bytes: usize,
@@ -72,27 +73,28 @@ pub(crate) struct Leader {
     last_at: Zxid,
     reads: Reads,
     transfer: LeadershipTransfer,
-    /// The change of members that `peers` follows, and whether it was settled by then.
+    /// The reconfiguration that `peers` reflects, and whether it was settled at the time.
     followed: (u64, bool),
     /// Whether some member's admission may have changed, or a readmission is in progress.
     pub(crate) reviews_votes: bool,
-    /// A change that the members' files ask for, until it is proposed.
+    /// A reconfiguration that the configuration files require, until it is proposed.
     change: Option<Change>,
 }
 
 impl Paxos {
-    /// A quorum has promised this member's ballot, and it knows all that is chosen: it leads.
+    /// Becomes leader, once a quorum has promised the ballot and this member knows all chosen
+    /// values.
     pub(crate) fn lead(&mut self, now: Time, out: &mut Vec<Output>) {
         let Role::Preparing(proposer) = &mut self.role else { return };
         let mut reports = std::mem::take(&mut proposer.reports);
         let promised: BTreeSet<NodeId> = proposer.promises.keys().copied().collect();
         let (ballot, took) = (proposer.ballot, now.since(proposer.since));
         let core = &mut self.core;
-        self::tell_decided(core, &promised, took.as_millis(), out);
+        self::report_elected(core, &promised, took.as_millis(), out);
         let chosen = core.log.chosen();
         reports.forget(chosen);
-        (core.heard, core.search) = (None, None);
-        core.around.settle();
+        (core.last_contact, core.search) = (None, None);
+        core.connectivity.settle();
         core.timers.clear(Timer::Election);
         core.timers.set(Timer::Heartbeat, now + core.config.limits.heartbeat);
         let me = core.me();
@@ -105,7 +107,7 @@ impl Paxos {
             promised,
             confirmed: BTreeSet::new(),
             confirming: Some(1),
-            unheard: BTreeSet::new(),
+            unreported: BTreeSet::new(),
             reports,
             proposed: chosen,
             own: chosen,
@@ -135,7 +137,7 @@ impl Paxos {
         self.become_follower(out);
     }
 
-    /// Takes what the service proposes, or refuses it item by item.
+    /// Queues the service's proposals, or refuses them one by one.
     pub(crate) fn propose(&mut self, proposals: Vec<Proposal>, out: &mut Vec<Output>) {
         for proposal in proposals {
             let Role::Leading(leader) = &mut self.role else {
@@ -153,8 +155,8 @@ impl Paxos {
         }
     }
 
-    /// Does all that has become possible with the last input: values are proposed, chosen and
-    /// delivered, reads are answered, changes of the members and of the leadership go on.
+    /// Performs all work that the last input made possible: proposes, chooses and delivers values,
+    /// answers reads, and advances reconfiguration and handover.
     pub(crate) fn settle_leader(&mut self, now: Time, out: &mut Vec<Output>) {
         let Role::Leading(leader) = &mut self.role else { return };
         let core = &mut self.core;
@@ -181,8 +183,8 @@ impl Paxos {
         self.settle_removal(out);
     }
 
-    /// Sends the next heartbeat; or steps down, if too few voters were heard for an election timeout
-    /// to choose anything.
+    /// Sends the next heartbeat, or steps down if no accept quorum has responded for an election
+    /// timeout.
     pub(crate) fn heartbeat_due(&mut self, now: Time, out: &mut Vec<Output>) {
         let preferred = self.preferred(now);
         let Role::Leading(leader) = &mut self.role else { return };
@@ -191,10 +193,10 @@ impl Paxos {
         for progress in leader.peers.values_mut() {
             progress.heartbeat(now, limits.election_timeout);
         }
-        let heard = leader.reached(core, now.0, |progress| progress.heard.0);
-        if now.since(Time(heard)) >= limits.election_timeout {
+        let last_contact = leader.reached(core, now.0, |progress| progress.last_contact.0);
+        if now.since(Time(last_contact)) >= limits.election_timeout {
             let ms = limits.election_timeout.as_millis();
-            return self.step_down(format!("no quorum was heard for {ms} ms"), out);
+            return self.step_down(format!("no response from a quorum for {ms} ms"), out);
         }
         core.timers.set(Timer::Heartbeat, now + limits.heartbeat);
         leader.begin_round(core, true, now, out);
@@ -203,9 +205,8 @@ impl Paxos {
         self.prefer(preferred, now, out);
     }
 
-    /// A message from a replica's service came. It waits until this member's service is primary.
-    /// While the leadership is handed over it is dropped: its sender learns that from the next
-    /// ballot.
+    /// Handles a request from a replica's service. During a handover the request is dropped, and
+    /// the sender detects that by the next ballot.
     pub(crate) fn forwarded(
         &mut self,
         node: NodeId,
@@ -219,8 +220,8 @@ impl Paxos {
         }
     }
 
-    /// Sends a message of this primary's service to a replica's, which reads it behind all that this
-    /// service has seen.
+    /// Sends an answer from the primary's service to a replica's, which first delivers everything
+    /// that the primary has seen.
     pub(crate) fn answer(&mut self, to: LinkId, letter: Bytes, out: &mut Vec<Output>) {
         if self.core.service.is_primary() && self.core.links.is_ready(to) {
             let (ballot, behind) = (self.core.promised, self.core.log.chosen());
@@ -231,7 +232,7 @@ impl Paxos {
 }
 
 impl Leader {
-    /// The largest number that a quorum for accepting has reached, of the members that count.
+    /// The largest value that an accept quorum has reached, counting only admitted members.
     #[inline]
     fn reached(&self, core: &Core, own: u64, of: impl Fn(&Progress) -> u64) -> u64 {
         let me = core.me();
@@ -242,15 +243,17 @@ impl Leader {
         })
     }
 
-    /// Whether a member that knows `origin`'s value to be chosen in this slot has another log.
+    /// Whether a member that has `origin`'s value as chosen in this slot has diverged from this
+    /// log.
     pub(crate) fn contradicts(&self, core: &Core, slot: u64, origin: Ballot) -> bool {
         if slot > self.proposed {
-            return self.first > 0; // everything that was chosen comes before that no-op
+            return self.first > 0; // all earlier chosen values precede that no-op
         }
         core.log.proposer_of(slot).is_some_and(|own| own != origin)
     }
 
-    /// Why a proposal is refused; else prepares for it.
+    /// Returns why a proposal is refused, if it is. An accepted reconfiguration is also prepared
+    /// for.
     fn check(&mut self, core: &Core, proposal: &Proposal) -> Option<Refusal> {
         let Proposal { at, item, .. } = proposal;
         if !core.service.is_primary() {
@@ -271,7 +274,7 @@ impl Leader {
         None
     }
 
-    /// Whether no change of the members is under way.
+    /// Whether no reconfiguration is in progress.
     pub(crate) fn may_reconfigure(&self, core: &Core) -> bool {
         let changes = |proposal: &Proposal| (core.config.names)(&proposal.item).is_some();
         self.barrier.is_none()
@@ -280,7 +283,7 @@ impl Leader {
             && !self.waiting.iter().any(changes)
     }
 
-    /// Notes what a quorum has accepted.
+    /// Marks the slots that a quorum has accepted as chosen.
     fn choose(&mut self, core: &mut Core, out: &mut Vec<Output>) {
         let durable = core.journal.durable;
         while let Some((_, last)) = self.written.pop_front_if(|(lsn, _)| *lsn <= durable) {
@@ -291,17 +294,17 @@ impl Leader {
         }
         let accepted = self.reached(core, self.own, |progress| progress.matched);
         core.log.retention.needed_behind =
-            self.peers.values().filter_map(Progress::needs_behind).min();
+            self.peers.values().filter_map(Progress::needs_after).min();
         core.choose(accepted.min(self.proposed), out);
     }
 
-    /// Whether all that this leader has inherited is chosen, and it means to go on.
+    /// Whether all inherited values are chosen, and no handover or reconfiguration is pending.
     fn is_established(&self, core: &Core) -> bool {
         let is_all_chosen = self.first > 0 && core.log.chosen() >= self.first;
         is_all_chosen && self.transfer.target().is_none() && core.is_settled()
     }
 
-    /// Lets the service propose once all that was inherited is chosen, and this leader's own no-op.
+    /// Lets the service propose once all inherited values and this leader's no-op are chosen.
     fn become_primary(&mut self, core: &mut Core, out: &mut Vec<Output>) {
         if core.service.is_primary() || !self.is_established(core) || self.awaits_quorum(core) {
             return;
@@ -315,7 +318,7 @@ impl Leader {
     }
 }
 
-fn tell_decided(core: &Core, promised: &BTreeSet<NodeId>, took: u128, out: &mut Vec<Output>) {
+fn report_elected(core: &Core, promised: &BTreeSet<NodeId>, took: u128, out: &mut Vec<Output>) {
     let (me, members) = (core.me(), core.members());
     let is_cut_off = |node: &NodeId| *node != me && core.links.to(*node).is_none();
     let decided = Event::ElectionDecided {
@@ -330,5 +333,5 @@ fn tell_decided(core: &Core, promised: &BTreeSet<NodeId>, took: u128, out: &mut 
     emit(decided, out);
 }
 
-/// The result of a member's answer; an error closes its connection.
+/// The result of handling a member's response; an error closes its connection.
 type Answered = Result<(), Bad>;

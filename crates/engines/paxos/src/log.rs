@@ -1,28 +1,31 @@
-//! The log of one member: its votes as an acceptor, and what of it is chosen.
+//! The log of one member: its votes as an acceptor, and the prefix that is chosen.
 //!
 //! ```text
-//!             in a state   in memory
+//!             in snapshot  in memory
 //! slot    ...  4    5    | 6    7    8    9    10   11
 //!                    ^base            ^chosen       ^last
 //! vote                     -    -    -  | 3.1  3.1  2.2     the ballot in which it was cast
 //! ```
-//! Votes behind `chosen` are open: a later leader may have another value chosen in their slots. All
-//! votes of a ballot are for consecutive slots, from the first that the member did not know to be
-//! chosen. So the log has no gap, and the ballots of its votes never grow towards its end.
+//! Votes after `chosen` are *open*: a later leader may have another value chosen in their slots.
+//! All votes of a ballot are for consecutive slots, starting at the first that the member did not
+//! know to be chosen. The log therefore has no gaps, and the ballots of its votes never increase
+//! towards its end.
 //!
 //! # Void items
-//! Leaders prepare each transaction on top of the one before. But Paxos decides every slot by itself:
+//! A leader prepares each transaction on top of the previous one, but Paxos decides every slot
+//! independently:
 //!
 //! ```text
-//! leader 1 proposes  slot 7: "a"   slot 8: "b", which rests on "a"
-//! both are lost but for one vote for slot 8; leader 2 hears only that one
+//! leader 1 proposes  slot 7: "a"   slot 8: "b", which depends on "a"
+//! only one vote for slot 8 survives, and is reported to leader 2
 //! chosen             slot 7: no-op slot 8: "b"
 //! ```
-//! Applied, "b" would change a tree that "a" was never in. So an item counts only if the slot before
-//! it holds what its own proposer had put there; else it is void, on every member alike.
+//! Applying "b" would modify a tree that never contained "a". An item is therefore valid only if
+//! the previous slot holds the value that its own proposer put there. Otherwise it is void on every
+//! member.
 //!
-//! The first item has such a slot as well: a leader begins with a no-op, which it proposes only when
-//! everything before it is chosen. So the no-op stands for all of that history.
+//! This also covers a leader's first item, because a leader starts with a no-op, which it proposes
+//! only when all earlier slots are chosen. The no-op represents that whole history.
 
 mod comparing;
 mod mark;
@@ -45,7 +48,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use votes::{Part, Votes};
 
-/// An item on its way to the service.
+/// A chosen item that is not delivered yet.
 #[derive(Clone, Debug, Hash)]
 struct Held {
     at: Zxid,
@@ -61,7 +64,7 @@ impl From<Held> for Output {
     }
 }
 
-/// The log: see the picture above.
+/// The log; the module documentation shows its layout.
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct Log {
     /// The last slot that is not in memory.
@@ -69,26 +72,26 @@ pub(crate) struct Log {
     votes: Votes,
     /// The last slot that is known to be chosen, as are all before it.
     chosen: u64,
-    /// What the order has come to there.
+    /// The position in the order at that slot.
     place: Place,
-    /// An item that changes the members. It is delivered when the slot behind it is chosen as well:
-    /// that takes a quorum of the new members, so that none of the old ones is needed any more.
+    /// A reconfiguration item. It is delivered when the next slot is chosen too, which takes a
+    /// quorum of the new members, so that the old ones are no longer needed.
     held: Option<Held>,
-    /// Bytes of the votes in memory that are chosen. They stay for members that are behind.
+    /// Bytes of the chosen values that stay in memory for lagging members.
     chosen_bytes: usize,
     /// Bytes of the open votes, which a leader bounds.
     open_bytes: usize,
-    /// The members behind each slot that has changed them.
+    /// Each configuration, by the slot that introduced it.
     members: VecDeque<(u64, Arc<Members>)>,
     records: Records,
-    /// Later positions at which the log on the disk may begin once a stored state has reached them.
+    /// Later positions that can become the base on disk once a checkpoint has reached them.
     marks: Marks<Mark>,
     disk_base: u64,
     pub(crate) retention: Retention,
     names: fn(&[u8]) -> Option<Configuration>,
 }
 
-/// What a member has at its start to make its log of.
+/// The inputs for recovering a log.
 pub(crate) struct Parts {
     pub(crate) base: Base,
     pub(crate) slots: Vec<Slot>,
@@ -100,8 +103,8 @@ pub(crate) struct Parts {
 }
 
 impl Log {
-    /// The log that the disk holds. What an earlier run knew to be chosen behind the service's state
-    /// is delivered now.
+    /// Recovers the log from disk, and delivers the values after the service's state that the
+    /// previous run knew to be chosen.
     pub(crate) fn recover(parts: Parts, out: &mut Vec<Output>) -> Result<Log, String> {
         let Parts { base, slots, applied, chosen, retention, names } = parts;
         let (mark, members) = Mark::decode(&base)?;
@@ -167,7 +170,7 @@ impl Log {
         self.chosen
     }
 
-    /// What the order has come to with the last chosen slot.
+    /// The position in the order at the last chosen slot.
     pub(crate) fn place(&self) -> Place {
         self.place
     }
@@ -192,9 +195,10 @@ impl Log {
         self.votes.from(slot)
     }
 
-    /// The members that decide behind the last chosen slot, and the slot that has brought them.
+    /// The members that decide the slots after the last chosen one, and the slot that introduced
+    /// them.
     pub(crate) fn members(&self) -> (u64, &Arc<Members>) {
-        let (slot, members) = self.members.back().expect("the base has some");
+        let (slot, members) = self.members.back().expect("the base has members");
         (*slot, members)
     }
 
@@ -214,10 +218,10 @@ impl Log {
         changed(self.names, self.members().1, value)
     }
 
-    /// Votes for all of a run, and has the host write it to the disk. A slot that is known to be
-    /// chosen holds the same value already.
+    /// Votes for a whole run and has the host persist it. A slot that is known to be chosen already
+    /// holds the same value.
     ///
-    /// `contexts` are the marks of this member's own proposals.
+    /// `contexts` identify this member's own proposals.
     pub(crate) fn accept(
         &mut self,
         run: Run,
@@ -245,13 +249,13 @@ impl Log {
         self.open_bytes -= self.votes.put(Part { run, lsn, contexts, end: Place::default() });
     }
 
-    /// Notes that everything up to this slot is chosen, and gives the service what is new. The log
-    /// must hold the chosen values.
+    /// Marks everything up to this slot as chosen, and delivers the new items. The log must hold
+    /// the chosen values.
     pub(crate) fn choose(&mut self, upto: u64, journal: &Persisted, out: &mut Vec<Output>) {
         if upto <= self.chosen {
             return;
         }
-        assert!(upto <= self.last(), "only what is there is chosen");
+        assert!(upto <= self.last(), "only slots in the log can be chosen");
         out.reserve((upto - self.chosen) as usize);
         while self.chosen < upto {
             let part = self.votes.open(self.chosen + 1);
@@ -267,7 +271,7 @@ impl Log {
                 if !self.place.take(&value) {
                     continue; // it is void
                 }
-                let (_, members) = self.members.back().expect("the base has some");
+                let (_, members) = self.members.back().expect("the base has members");
                 let changed = changed(self.names, members, &value);
                 let is_held = changed.is_some();
                 if let Some(members) = changed {
@@ -290,12 +294,12 @@ impl Log {
         self.retention.needed_behind = None;
     }
 
-    /// The last slot that is delivered as well.
+    /// The last slot that is both chosen and delivered.
     fn delivered(&self) -> u64 {
         self.chosen - u64::from(self.held.is_some())
     }
 
-    /// The service is told no outcome of what it has proposed and what is not chosen yet.
+    /// Stops reporting outcomes for the proposals that are not chosen yet.
     pub(crate) fn forget_contexts(&mut self) {
         let open = |part: &&mut Part| part.run.last() > self.chosen;
         self.votes.parts_mut().rev().take_while(open).for_each(|part| part.contexts.clear());
@@ -304,8 +308,8 @@ impl Log {
         }
     }
 
-    /// Drops delivered values from memory, as long as the rest reaches a limit of
-    /// [`replication::Limits`]. What has come in one run goes at once.
+    /// Drops delivered values from memory while the remainder still reaches a limit of
+    /// [`replication::Limits`]. A run is dropped as a whole.
     fn trim(&mut self, journal: &Persisted) {
         let delivered = self.delivered();
         loop {
@@ -327,8 +331,8 @@ impl Log {
         }
     }
 
-    /// The service has stored its state up to this zxid, so the log on the disk may begin at the
-    /// last mark that the state covers.
+    /// The service has checkpointed its state up to this zxid, so the log on disk may start at the
+    /// last mark that the checkpoint covers.
     pub(crate) fn checkpointed(
         &mut self,
         at: Zxid,
@@ -345,8 +349,8 @@ impl Log {
         }
     }
 
-    /// Where the log goes on behind this member's state, if that is sent to another one now: at the
-    /// last slot that is delivered and durable, since the service may have applied no more.
+    /// The log base for a snapshot that is sent now: the last slot that is delivered and durable,
+    /// because the service may not have applied more.
     pub(crate) fn sendable(&self, journal: &Persisted) -> (Mark, Arc<Members>) {
         let (mut mark, delivered) = (self.base, self.delivered());
         for Part { run, end, .. } in
@@ -362,11 +366,11 @@ impl Log {
         (mark, Arc::clone(self.members_at(mark.slot)))
     }
 
-    /// Writes where the log will begin once the state that is coming is durable. Until then the old
-    /// beginning counts, so a crash leaves either the old log and state or the new ones.
+    /// Records the log base of an incoming snapshot. The old base stays valid until the snapshot is
+    /// durable, so a crash leaves either the old log and state or the new ones.
     ///
-    /// Votes behind the state stay votes: others may count on them. They are written again, so that
-    /// everything before them can go.
+    /// Votes for slots after the snapshot are kept, because other members may depend on them. They
+    /// are rewritten, so that all earlier records can be deleted.
     pub(crate) fn announce(
         &mut self,
         mark: Mark,
@@ -386,9 +390,9 @@ impl Log {
         journal.persist(Record::Announced(mark.encode(index, members)), out);
     }
 
-    /// The state from another member is installed: the log begins behind it.
+    /// Restarts the log after an installed snapshot.
     pub(crate) fn restart(&mut self, mark: Mark, members: Members) {
-        assert!(mark.slot >= self.chosen, "a state never goes back");
+        assert!(mark.slot >= self.chosen, "a snapshot never moves the log backwards");
         self.votes.cut(mark.slot);
         self.open_bytes = self.votes.parts().map(|part| part.run.item_bytes).sum();
         self.chosen_bytes = 0;
@@ -440,5 +444,5 @@ fn changed<I: AsRef<[u8]>>(
     }
 }
 
-/// A mark is kept for every so many slots: so much more than needed may stay on the disk.
+/// The interval between marks, in slots. Up to this many obsolete slots may stay on disk.
 const MARK_EVERY: u64 = 1024;

@@ -1,16 +1,16 @@
-//! The members of an ensemble, and how many of them are a quorum for what.
+//! The members of an ensemble and the sizes of their quorums.
 //!
-//! A value is chosen when `accept` voters have voted for it in one ballot. A proposer that begins a
-//! ballot must hear so many promises that every such quorum has a voter among them: then it learns
-//! what may be chosen. So with `n` voters it takes `n + 1 - accept` promises:
+//! A value is chosen when `accept` voters have voted for it in one ballot. A proposer needs enough
+//! promises to intersect every such quorum, so that it learns of every value that may be chosen.
+//! With `n` voters that is `n + 1 - accept` promises:
 //!
 //! ```text
-//! 5 voters  accept  promises  writes go on with  a new leader needs
+//! 5 voters  accept  promises  writes need        a new leader needs
 //!              2       4       2 of 5 reachable   4 of 5
 //!              3       3       3 of 5             3 of 5               majorities, the default
 //!              4       2       4 of 5             4 of 5
 //! ```
-//! A new leader must also have something chosen, so it never needs fewer than `accept`.
+//! A new leader must also have a value chosen, so it never needs fewer than `accept` voters.
 //! Source: Howard, Malkhi, Spiegelman, "Flexible Paxos: Quorum intersection revisited", 2016.
 
 use base::NodeId;
@@ -31,7 +31,7 @@ pub struct Members {
 pub struct QuorumError {
     /// How many voters there are.
     pub voters: usize,
-    /// How many must accept a value, as was asked for.
+    /// The requested accept quorum size.
     pub accept: u16,
 }
 
@@ -39,7 +39,10 @@ impl fmt::Display for QuorumError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let QuorumError { voters, accept } = self;
         if *accept == 0 {
-            return write!(f, "a value that nobody accepts cannot be found again by a new leader");
+            return write!(
+                f,
+                "at least one voter must accept a value, or a new leader cannot recover it"
+            );
         }
         write!(
             f,
@@ -52,7 +55,7 @@ impl fmt::Display for QuorumError {
 impl std::error::Error for QuorumError {}
 
 impl Members {
-    /// Checks the sizes of quorums that an operator asks for.
+    /// Validates the quorum size that an operator has configured.
     pub(crate) fn check(configuration: &Configuration, accept: u16) -> Result<(), QuorumError> {
         let voters = configuration.voters().count();
         let is_good = accept > 0 && usize::from(accept) <= voters;
@@ -74,22 +77,22 @@ impl Members {
         self.configuration.voters().count() + 1 - self.accept_size()
     }
 
-    /// Whether a proposer may propose that has the promises of these.
+    /// Whether these members form a promise quorum.
     pub(crate) fn can_promise(&self, is_in: impl Fn(NodeId) -> bool) -> bool {
         self.configuration.voters().filter(|node| is_in(*node)).count() >= self.promise_size()
     }
 
-    /// Whether these can choose a value.
+    /// Whether these members form an accept quorum.
     pub(crate) fn can_accept(&self, is_in: impl Fn(NodeId) -> bool) -> bool {
         self.accepted(|node| u64::from(is_in(node))) == 1
     }
 
-    /// Whether these can both elect a leader and choose a value.
+    /// Whether these members can both elect a leader and choose a value.
     pub(crate) fn can_work(&self, is_in: impl Fn(NodeId) -> bool) -> bool {
         self.can_promise(&is_in) && self.can_accept(&is_in)
     }
 
-    /// The largest number that a quorum for accepting has reached.
+    /// The largest value that an accept quorum has reached.
     pub(crate) fn accepted(&self, place: impl Fn(NodeId) -> u64) -> u64 {
         self.configuration.reached_by(self.accept_size(), place)
     }
@@ -98,15 +101,15 @@ impl Members {
         self.configuration.is_voter(node)
     }
 
-    /// Appends them as bytes: the size, then the configuration.
+    /// Appends the encoding: the quorum size, then the configuration.
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {
         out.extend_from_slice(&self.accept.to_le_bytes());
         self.configuration.encode(out);
     }
 
-    /// Reads what [`Members::encode`] wrote, all of `bytes`.
+    /// Decodes the output of [`Members::encode`], consuming all of `bytes`.
     pub(crate) fn decode(bytes: &[u8]) -> Result<Members, ConfigurationError> {
-        let short = ConfigurationError::Malformed("it is cut short");
+        let short = ConfigurationError::Malformed("it is truncated");
         let (accept, rest) = bytes.split_first_chunk().ok_or(short)?;
         let configuration = Configuration::decode(rest)?;
         Ok(Members { configuration, accept: u16::from_le_bytes(*accept) })
@@ -135,7 +138,7 @@ mod tests {
             }
         }
         let four_of_seven_are_gone = |node: NodeId| node.0 <= 3;
-        assert!(of(7, 3).can_accept(four_of_seven_are_gone), "writes go on");
+        assert!(of(7, 3).can_accept(four_of_seven_are_gone), "writes continue");
         assert!(!of(7, 3).can_promise(four_of_seven_are_gone), "a new leader needs five");
         assert!(of(7, 3).can_promise(|node| node.0 <= 5));
     }
@@ -145,12 +148,12 @@ mod tests {
         let refused =
             |accept| Members::check(&of(5, 0).configuration, accept).map_err(|e| e.to_string());
         assert_eq!(refused(2), Ok(()));
-        assert!(refused(0).unwrap_err().contains("found again"));
+        assert!(refused(0).unwrap_err().contains("at least one voter"));
         assert!(refused(6).unwrap_err().starts_with("6 of 5 voters"));
     }
 
     #[test]
-    fn members_come_out_as_they_went_in() {
+    fn members_round_trip() {
         let mut bytes = Vec::new();
         of(3, 2).encode(&mut bytes);
         assert_eq!(Members::decode(&bytes).as_ref(), Ok(&of(3, 2)));

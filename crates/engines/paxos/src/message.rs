@@ -1,7 +1,7 @@
-//! The messages between members: who sends each of them, when, and what the receiver does with it.
+//! The messages between members: sender, moment and effect of each.
 //!
-//! Every member dials every other one, so a pair has two connections. A member asks on the
-//! connection that it has dialled itself, and the other side answers on the same one:
+//! Every member dials every other one, so a pair has two connections. A member sends requests on
+//! the connection that it dialled, and the peer responds on the same one:
 //!
 //! ```text
 //! proposer 3                                    acceptor 1
@@ -32,78 +32,80 @@ pub(crate) enum Message {
     /// The first message on a connection: `Hello` from the dialler, which names the member that it
     /// expects, then `Welcome` from that member. After that both sides may send other messages.
     Greeting(Greeting, Option<NodeId>),
-    /// From each voter to each other one, once in [`replication::Limits::heartbeat`], and at once when it
-    /// finds a leader or loses one: whom it hears, and whether it would follow a new leader.
+    /// From each voter to every other one, every [`replication::Limits::heartbeat`] and whenever it
+    /// finds or loses a leader: the voters that it receives from, and whether it would follow a new
+    /// leader.
     ///
-    /// From these a voter knows whether it can reach a quorum in both directions. Only then it
-    /// begins a ballot, so that members which reach few others disturb nobody.
+    /// A voter starts a ballot only if these reports show that it reaches a quorum in both
+    /// directions, so poorly connected members cause no disruption.
     Reach(Reach),
-    /// The answer of a member that does not know itself as a voter. It may be one: the change that
-    /// made it one is perhaps known to the sender alone.
+    /// The response of a member that does not consider itself a voter. It may still be one, if only
+    /// the sender of `Reach` knows of the reconfiguration that promoted it.
     ReachBack(Reach),
-    /// From a proposer to every voter: it begins this ballot.
+    /// From a proposer to every voter: phase 1 of this ballot.
     ///
-    /// With `founds` the proposer has an empty log: who does not know it as a voter ignores it, or
-    /// it could found an ensemble of its own. With `wanted` the leader has asked for this, and
-    /// voters take part although they hear that leader.
+    /// `founds` means that the proposer's log is empty. An acceptor that does not know it as a
+    /// voter then ignores it, or it could found an ensemble of its own. `wanted` means that the
+    /// leader requested the ballot, so voters take part although that leader is alive.
     Prepare { ballot: Ballot, founds: bool, wanted: bool },
-    /// From an acceptor that promises, before `Promise`: its open votes, as many messages as there
-    /// are ballots among them, or as their size needs.
+    /// From a promising acceptor, before `Promise`: its open votes. There is one message per
+    /// ballot, split further if it is too large.
     Report { ballot: Ballot, run: Run },
-    /// The acceptor will not vote in a lower ballot, and has reported all votes behind `chosen`. It
-    /// leaves when the promise is durable.
+    /// The acceptor will not vote in a lower ballot, and has reported all votes after `chosen`. It
+    /// is sent once the promise is durable.
     Promise { ballot: Ballot, chosen: u64 },
-    /// The acceptor does not take part in `ballot`: it has promised a higher one, or hears a leader.
+    /// The acceptor refuses `ballot`: it has promised a higher one, or is in contact with a leader.
     Nack { ballot: Ballot, promised: Ballot },
-    /// From a proposer with a quorum of promises to an acceptor that knows more slots to be chosen:
-    /// asks for those behind `chosen`.
+    /// From a proposer with a quorum of promises to an acceptor that knows more chosen slots:
+    /// requests the values after `chosen`.
     Learn { ballot: Ballot, chosen: u64 },
-    /// The answer: chosen values, as votes in the proposer's ballot. It asks again until it has all.
+    /// The response to `Learn`: chosen values, as votes in the proposer's ballot. The proposer
+    /// repeats the request until it has all of them.
     Learned { run: Run },
-    /// The answer if these are compacted away. Behind this message the connection carries the state
-    /// itself, in the host's format, and then messages again.
+    /// The response to `Learn` if the values are compacted away. After this message the connection
+    /// carries a snapshot in the host's format, and then messages again.
     LearnedState(Box<Begin>),
-    /// From the leader to all members: with `beat` once in [`replication::Limits::heartbeat`], without it
-    /// when a linearizable read has to know that nobody else leads.
+    /// The leader's heartbeat to all members: with `beat` every [`replication::Limits::heartbeat`],
+    /// and without it when a linearizable read needs the leadership confirmed.
     Lead { ballot: Ballot, chosen: u64, round: u64, beat: bool },
-    /// The member's answer, which repeats `round`. A quorum of answers confirms reads, and renews
-    /// the lease if there is one.
+    /// The response to `Lead`, which echoes `round`. A quorum of responses confirms reads, and
+    /// renews the lease if there is one.
     Led { ballot: Ballot, round: u64 },
-    /// From a member that begins to follow the leader on this connection: it has all up to `upto`,
-    /// as the leader has it, on its disk. A member that has lost its disk does not vote.
+    /// From a member that starts to follow on this connection: its log matches the leader's and is
+    /// durable up to `upto`. `votes` is false if it has lost its disk.
     Follow { ballot: Ballot, upto: u64, votes: bool },
-    /// From the leader: the values of slots in its ballot, and how far all is chosen.
+    /// From the leader: phase 2 for a run of slots, and the last chosen slot.
     Accept { chosen: u64, run: Run },
-    /// The member has voted for all up to this slot, and its votes are durable.
+    /// The member has durably voted for all slots up to `upto`.
     Accepted { ballot: Ballot, upto: u64 },
-    /// From the leader, if no `Accept` is due that says so: everything up to there is chosen.
+    /// From the leader: the last chosen slot, if no `Accept` is due to carry it.
     Chosen { ballot: Ballot, chosen: u64 },
-    /// From the leader to a member whose next slot is compacted away. The state itself follows.
+    /// From the leader to a member whose next slot is compacted away. The snapshot follows.
     State { ballot: Ballot, begin: Box<Begin> },
-    /// From the leader to the voter that is to lead next: it begins a ballot at once.
+    /// From the leader to its successor, which starts a ballot immediately.
     HandOver { ballot: Ballot },
     /// A follower asks its leader when a read may run, or the leader responds.
     Read(ReadIndex),
     /// From a replica's service to the primary's.
     Forward { ballot: Ballot, letter: Bytes },
-    /// From the primary's service to a replica's, to be read when everything up to `behind` is
-    /// delivered there.
+    /// From the primary's service to a replica's, which gets it after the slot `behind` is
+    /// delivered.
     Answer { ballot: Ballot, behind: u64, letter: Bytes },
     /// From a replica's service to the primary's, in answer to a `Lead` with `beat`.
     Touch { ballot: Ballot, letter: Bytes },
 }
 
-/// Where a log begins that goes on behind a state.
+/// The base of the log that continues after a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Begin {
-    /// The history of the sender's log, as greetings name it.
+    /// The history of the sender's log, as announced in greetings.
     pub(crate) history: u64,
     pub(crate) mark: Mark,
     pub(crate) members: Members,
 }
 
 impl Message {
-    /// The ballot of the leader that sends it, if it speaks for one.
+    /// The sender's ballot, if the message is from a leader.
     pub(crate) fn leads(&self) -> Option<Ballot> {
         match self {
             Message::Lead { ballot, .. }
@@ -131,7 +133,7 @@ impl Message {
         }
     }
 
-    /// The ballot in which a member answers, if it answers a leader.
+    /// The leader's ballot, if the message is from a follower to its leader.
     pub(crate) fn follows(&self) -> Option<Ballot> {
         match self {
             Message::Led { ballot, .. }

@@ -1,8 +1,9 @@
-//! A proposer: prepares a ballot for all open slots at once, and leads when a quorum has promised it.
+//! A proposer: runs phase 1 for all open slots at once, and leads when a quorum has promised.
 //!
-//! It takes over whatever may have been chosen before: what a quorum knows to be chosen it learns
-//! first, and for each slot behind that it takes the value of the highest vote that was reported. So
-//! its own log need not be the newest. Source: Lamport, "Paxos Made Simple", 2001, section 3.
+//! It adopts every value that may have been chosen. It first learns the values that the quorum
+//! knows to be chosen, and for each later slot takes the highest reported vote. Its own log
+//! therefore need not be up to date.
+//! Source: Lamport, "Paxos Made Simple", 2001, section 3.
 
 use crate::ballot::{Ballot, Highest};
 use crate::core::Timer;
@@ -25,12 +26,12 @@ pub(crate) struct Proposer {
     pub(crate) since: Time,
     /// Whether the leader has asked for it: see `Message::Prepare`.
     wanted: bool,
-    /// The acceptors that have promised, and up to where each knows that all is chosen. This member
-    /// itself is among them once its own promise is durable.
+    /// The acceptors that have promised, each with its last chosen slot. This member is included
+    /// once its own promise is durable.
     pub(crate) promises: BTreeMap<NodeId, u64>,
     refused: BTreeSet<NodeId>,
     pub(crate) reports: Reports,
-    /// The acceptor that was asked for what this member lacks.
+    /// The acceptor that was asked for the missing chosen values.
     learns_from: Option<NodeId>,
 }
 
@@ -39,14 +40,14 @@ pub(crate) struct Proposer {
 pub(crate) struct Reports(BTreeMap<u64, Highest<Value>>);
 
 impl Reports {
-    pub(crate) fn hear(&mut self, run: &Run) {
+    pub(crate) fn add(&mut self, run: &Run) {
         for (slot, value) in run.values() {
             self.0.entry(slot).or_default().hear(run.ballot, value);
         }
     }
 
-    /// The value that must be proposed in a slot, if `fits` says so; `None` if nobody has voted
-    /// there.
+    /// Takes the value that must be proposed in a slot, if `fits` accepts it; `None` if no vote was
+    /// reported for the slot.
     pub(crate) fn take_if(
         &mut self,
         slot: u64,
@@ -56,7 +57,7 @@ impl Reports {
         held.get().get().is_some_and(fits).then(|| held.remove())?.value()
     }
 
-    /// Whether somebody has voted in this slot.
+    /// Whether a vote was reported for this slot.
     pub(crate) fn has(&self, slot: u64) -> bool {
         !self.0.is_empty() && self.0.contains_key(&slot)
     }
@@ -76,7 +77,7 @@ impl Paxos {
         core.promise(ballot, out);
         let (zxid, epoch) = (core.log.place().at, core.log.members().0.cast_signed());
         emit(Event::ElectionStarted { round: ballot.round.cast_signed(), zxid, epoch }, out);
-        core.heard = None;
+        core.last_contact = None;
         core.timers.set(Timer::Election, now + core.config.limits.election_timeout);
         let (promises, refused, reports) = Default::default();
         let proposer =
@@ -95,7 +96,7 @@ impl Paxos {
     pub(crate) fn ask_promise(&mut self, link: LinkId, out: &mut Vec<Output>) {
         let (ballot, wanted) = match &self.role {
             Role::Preparing(proposer) => (proposer.ballot, proposer.wanted),
-            // A leader asks voters that were added: they hear it already.
+            // A leader asks newly added voters, which already follow it.
             Role::Leading(leader) => (leader.ballot, true),
             Role::Following | Role::Silent => return,
         };
@@ -105,24 +106,24 @@ impl Paxos {
     }
 
     /// An acceptor reports votes.
-    pub(crate) fn report_came(&mut self, from: NodeId, ballot: Ballot, run: Run) {
+    pub(crate) fn report_received(&mut self, from: NodeId, ballot: Ballot, run: Run) {
         match &mut self.role {
-            Role::Preparing(proposer) if proposer.ballot == ballot => proposer.reports.hear(&run),
-            // Once a quorum has promised, the slots are this leader's: what comes late is void. It
-            // asks again after a change of the members.
+            Role::Preparing(proposer) if proposer.ballot == ballot => proposer.reports.add(&run),
+            // Once a quorum has promised, the slots belong to this leader and late reports are
+            // discarded. The leader asks again after a reconfiguration.
             Role::Leading(leader) if leader.ballot == ballot => {
                 if leader.has_promises(self.core.log.members().1) {
-                    leader.unheard.insert(from);
+                    leader.unreported.insert(from);
                 } else {
-                    leader.reports.hear(&run);
+                    leader.reports.add(&run);
                 }
             }
             Role::Preparing(_) | Role::Leading(_) | Role::Following | Role::Silent => {}
         }
     }
 
-    /// An acceptor has promised, and reported everything.
-    pub(crate) fn promise_came(
+    /// Handles a promise, which follows all of the acceptor's reports.
+    pub(crate) fn promise_received(
         &mut self,
         from: NodeId,
         (ballot, chosen): (Ballot, u64),
@@ -133,10 +134,10 @@ impl Paxos {
                 proposer.promises.insert(from, chosen);
             }
             Role::Leading(leader) if leader.ballot == ballot => {
-                // One whose votes were not heard may have chosen something among new members, which
-                // this leader would overwrite.
-                let is_heard = !leader.unheard.remove(&from);
-                if !is_heard || leader.has_promises(self.core.log.members().1) {
+                // An acceptor whose reports were discarded may have helped choose a value in a new
+                // configuration, which this leader would overwrite.
+                let is_complete = !leader.unreported.remove(&from);
+                if !is_complete || leader.has_promises(self.core.log.members().1) {
                     return;
                 }
                 if chosen > self.core.log.chosen() {
@@ -148,8 +149,8 @@ impl Paxos {
         }
     }
 
-    /// An acceptor does not take part in a ballot of this member.
-    pub(crate) fn nack_came(
+    /// Handles an acceptor's refusal of this member's ballot.
+    pub(crate) fn nack_received(
         &mut self,
         from: NodeId,
         (ballot, promised): (Ballot, Ballot),
@@ -162,7 +163,7 @@ impl Paxos {
             Role::Preparing(proposer) if proposer.ballot == ballot => {
                 proposer.refused.insert(from);
                 if !members.can_promise(|node| !proposer.refused.contains(&node)) {
-                    self.ballot_in_vain(now, out);
+                    self.abandon_ballot(now, out);
                 }
             }
             Role::Leading(leader) if leader.ballot == ballot && promised > ballot => {
@@ -172,7 +173,7 @@ impl Paxos {
         }
     }
 
-    /// Leads as soon as a quorum has promised and this member knows all that is chosen.
+    /// Becomes leader as soon as a quorum has promised and this member knows all chosen values.
     pub(crate) fn settle_proposer(&mut self, now: Time, out: &mut Vec<Output>) {
         let Role::Preparing(proposer) = &mut self.role else { return };
         let core = &mut self.core;
@@ -183,16 +184,16 @@ impl Paxos {
         if !proposer.promises.contains_key(&me) {
             let chosen = core.log.chosen();
             let own = core.log.runs_from(chosen + 1, usize::MAX);
-            own.iter().for_each(|run| proposer.reports.hear(run));
+            own.iter().for_each(|run| proposer.reports.add(run));
             proposer.promises.insert(me, chosen);
         }
         let members = core.members();
         if !members.can_promise(|node| proposer.promises.contains_key(&node)) {
             return;
         }
-        // After changes of the members others can know more than those who have promised.
+        // After a reconfiguration, other members may know more than those that have promised.
         let promised = proposer.promises.iter().map(|(node, chosen)| (*chosen, *node));
-        let furthest = promised.chain(core.around.furthest(now, core)).max();
+        let furthest = promised.chain(core.connectivity.furthest(now, core)).max();
         let (chosen, source) = furthest.unwrap_or((0, me));
         if chosen <= core.log.chosen() {
             return self.lead(now, out);
@@ -206,10 +207,10 @@ impl Paxos {
         }
     }
 
-    /// An acceptor sends chosen values that this proposer lacks.
+    /// Handles chosen values that this proposer lacked.
     ///
     /// # Errors
-    /// If they leave a gap.
+    /// If they would leave a gap in the log.
     pub(crate) fn learned(
         &mut self,
         from: NodeId,
@@ -220,12 +221,15 @@ impl Paxos {
         let Role::Preparing(proposer) = &mut self.role else { return Ok(()) };
         let core = &mut self.core;
         if proposer.learns_from != Some(from) || run.ballot != proposer.ballot {
-            return Ok(()); // it answers an earlier ballot
+            return Ok(()); // a response to an earlier ballot
         }
         proposer.learns_from = None;
         let (first, last) = (run.first, run.last());
         if first != core.log.chosen() + 1 || last < first {
-            return Err(format!("slots {first} to {last} do not go on from {}", core.log.chosen()));
+            return Err(format!(
+                "slots {first} to {last} do not follow slot {}",
+                core.log.chosen()
+            ));
         }
         core.log.accept(run, Vec::new(), &mut core.journal, out);
         core.choose(last, out);
@@ -233,10 +237,10 @@ impl Paxos {
         Ok(())
     }
 
-    /// An acceptor sends its state, since what this proposer lacks is compacted away.
+    /// Handles an acceptor's snapshot, sent because the missing values are compacted away.
     ///
     /// # Errors
-    /// If this member does not wait for it any more: it may lead by now.
+    /// If this member no longer waits for it, for example because it now leads.
     pub(crate) fn learned_state(
         &mut self,
         from: NodeId,
@@ -250,12 +254,13 @@ impl Paxos {
                 self.fetch(link, begin, now, out)
             }
             Role::Preparing(_) | Role::Leading(_) | Role::Following | Role::Silent => {
-                Err(format!("nobody waits for the state at {}", begin.mark.slot))
+                Err(format!("the snapshot at {} is no longer expected", begin.mark.slot))
             }
         }
     }
 
-    /// The connection on which a voter has promised is gone, and the voter may lose its disk now.
+    /// Discards a voter's promise when its connection is lost, because the voter may now lose its
+    /// disk.
     pub(crate) fn forget_promise(&mut self, node: NodeId) {
         match &mut self.role {
             Role::Preparing(proposer) => drop(proposer.promises.remove(&node)),
@@ -264,8 +269,9 @@ impl Paxos {
         }
     }
 
-    /// A connection is gone, or a state that came on it: what was asked for there is asked for again.
-    pub(crate) fn learns_anew(&mut self, node: NodeId) {
+    /// Lets the proposer repeat its `Learn` after a lost connection or a finished snapshot
+    /// transfer.
+    pub(crate) fn retry_learning(&mut self, node: NodeId) {
         if let Role::Preparing(proposer) = &mut self.role {
             proposer.learns_from.take_if(|source| *source == node);
         }

@@ -1,13 +1,13 @@
-//! Runs of values for consecutive slots, as bytes.
+//! Runs: the encoded values of consecutive slots.
 //!
-//! A run is encoded once. The same bytes go to the journal of the leader, to all acceptors, and to
-//! their journals, and each member's log looks at its values there:
+//! A run is encoded once. The same bytes go to the leader's journal, to all acceptors and to their
+//! journals, and each member's log reads the values in place:
 //!
 //! ```text
 //! | ballot: round 8, node 8 | first slot 8 | then each value: | kind 1 | zxid 8 | origin 16 | length 4 | bytes |
 //! ```
-//! All numbers are little-endian. `origin` stands there only if it is not the run's ballot, which
-//! the highest bit of the kind says.
+//! All numbers are little-endian. `origin` is present only if it differs from the run's ballot, as
+//! indicated by the highest bit of the kind.
 
 use crate::ballot::Ballot;
 use crate::value::{Payload, Seen, Value, numbers, read_ballot};
@@ -24,14 +24,14 @@ pub struct Run {
     pub ballot: Ballot,
     /// The slot of the first value.
     pub first: u64,
-    /// The run as it came.
+    /// The encoded run.
     pub(crate) bytes: Bytes,
     spots: Vec<Spot>,
     /// The bytes of all items.
     pub(crate) item_bytes: usize,
 }
 
-/// Where a value stands in the bytes of its run.
+/// The location of a value in the bytes of its run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Spot {
     at: Zxid,
@@ -74,7 +74,7 @@ impl Run {
         self.spots.last().map_or(Zxid::ZERO, |spot| spot.at)
     }
 
-    /// The values in these places of the run.
+    /// The values at these positions of the run.
     pub(crate) fn range(
         &self,
         range: Range<usize>,
@@ -87,12 +87,12 @@ impl Run {
         (self.first..).zip(self.range(0..self.len()))
     }
 
-    /// All values, each with its slot, to be kept.
+    /// All values as owned copies, each with its slot.
     pub fn values(&self) -> impl Iterator<Item = (u64, Value)> {
         self.seen().map(|(slot, value)| (slot, value.map(|item| self.item(item))))
     }
 
-    /// An item that was looked at here, to be kept. It shares the run's memory.
+    /// Converts a borrowed item of this run to an owned one, which shares the run's memory.
     pub(crate) fn item(&self, seen: &[u8]) -> Item {
         self.bytes.slice_ref(seen)
     }
@@ -121,15 +121,15 @@ impl Run {
             self.ballot
         } else {
             let mut origin = &self.bytes[start - ORIGIN - LENGTH..start - LENGTH];
-            read_ballot(&mut origin).unwrap_or_default() // it could be read before
+            read_ballot(&mut origin).unwrap_or_default() // validated when the run was decoded
         };
         Value { origin, at: spot.at, payload }
     }
 
-    /// Reads the body of a record, all of it. Items are slices of it.
+    /// Decodes the whole body of a record. Items are slices of it.
     ///
     /// # Errors
-    /// The text says what is wrong with it.
+    /// If the body is malformed.
     pub fn read(run: &Bytes) -> Result<Run, &'static str> {
         let mut rest = &run[..];
         let ballot = read_ballot(&mut rest)?;
@@ -147,15 +147,15 @@ impl Run {
             let held = bytes(&mut rest)?;
             let end = run.len() - rest.len();
             if spots.is_empty() {
-                // Most often all are as long as the first one.
+                // Entries usually have the same size as the first one.
                 let size = SMALLEST + held.len();
                 spots.reserve(1 + (rest.len() / size).min(VALUES_AT_ONCE));
             }
             match (kind & !FOREIGN, held.len()) {
                 (NO_OP, 0) | (QUORUM, 2) => {}
                 (ITEM, len) => item_bytes += len,
-                (QUORUM, _) => return Err("a quorum is no number"),
-                _ => return Err("a value is of no kind that there is"),
+                (QUORUM, _) => return Err("a quorum size is malformed"),
+                _ => return Err("unknown value kind"),
             }
             spots.push(Spot::new(Zxid(at.cast_signed()), kind, end - held.len()..end)?);
         }
@@ -187,7 +187,7 @@ pub(crate) struct Writer<'b> {
     written: Written,
 }
 
-/// What a [`Writer`] has written, but for the bytes.
+/// The metadata of a run that a [`Writer`] has written.
 pub(crate) struct Written {
     ballot: Ballot,
     first: u64,
@@ -202,7 +202,7 @@ impl<'b> Writer<'b> {
         Writer { out, start, written: Written { ballot, first, spots: Vec::new(), item_bytes: 0 } }
     }
 
-    /// The next value.
+    /// Appends a value.
     pub(crate) fn add<I: AsRef<[u8]>>(&mut self, value: &Value<I>) {
         let Value { origin, at, payload } = value;
         let kind = match payload {
@@ -234,7 +234,7 @@ impl<'b> Writer<'b> {
         self.written.spots.len()
     }
 
-    /// Whether a value fits as well, if the values may take `max` bytes. A first one always does.
+    /// Whether the value fits within `max` bytes for the run. The first value always does.
     pub(crate) fn has_room<I: AsRef<[u8]>>(&self, value: &Value<I>, max: usize) -> bool {
         let size = self.written.item_bytes + self.len() * VALUE_OVERHEAD;
         self.len() == 0 || size + value.size() <= max
@@ -246,7 +246,7 @@ impl<'b> Writer<'b> {
 }
 
 impl Written {
-    /// The run, whose bytes are these.
+    /// Combines the metadata with the run's bytes.
     pub(crate) fn run(self, bytes: Bytes) -> Run {
         let Written { ballot, first, spots, item_bytes } = self;
         Run { ballot, first, bytes, spots, item_bytes }
@@ -256,7 +256,7 @@ impl Written {
 const NO_OP: u8 = 0;
 const ITEM: u8 = 1;
 const QUORUM: u8 = 2;
-/// The value was proposed first in another ballot than that of the run.
+/// Flags a value that was first proposed in a different ballot than the run's.
 const FOREIGN: u8 = 0x80;
 /// The origin of a foreign value, in bytes.
 const ORIGIN: usize = 16;
@@ -264,11 +264,11 @@ const ORIGIN: usize = 16;
 const LENGTH: usize = 4;
 /// Kind, zxid and length, in bytes.
 const SMALLEST: usize = 1 + 8 + LENGTH;
-/// What a value takes beside its item, in bytes.
+/// The bytes of a value besides its item.
 pub(crate) const VALUE_OVERHEAD: usize = SMALLEST + ORIGIN;
-/// What a run takes beside its values, in bytes.
+/// The bytes of a run besides its values.
 pub(crate) const RUN_OVERHEAD: usize = 3 * 8;
-/// Values for which a decoder takes memory before it has seen them.
+/// The maximum number of values for which the decoder preallocates.
 const VALUES_AT_ONCE: usize = 1024;
 
 #[cfg(test)]
@@ -297,11 +297,11 @@ mod tests {
     }
 
     #[test]
-    fn runs_come_out_as_they_went_in_and_cut_ones_are_refused() {
+    fn runs_round_trip_and_truncated_ones_are_refused() {
         let (expected, run) = run();
         let read = Run::read(&run.bytes).expect("it was written");
         assert_eq!((read.first, read.last(), values(&read)), (9, 12, expected.clone()));
-        assert_eq!(read, run, "what is written and what is read look at the same places");
+        assert_eq!(read, run, "the writer and the reader agree on all offsets");
         for cut in 0..run.bytes.len() {
             let held = Run::read(&Bytes::copy_from_slice(&run.bytes[..cut]));
             let held = held.map(|run| run.len()).unwrap_or(0);
@@ -320,7 +320,7 @@ mod tests {
     }
 
     #[test]
-    fn whatever_comes_is_read_or_refused() {
+    fn arbitrary_bytes_are_decoded_or_refused() {
         let (_, run) = run();
         let mut rng = Rng::new(5);
         for _ in 0..20_000 {

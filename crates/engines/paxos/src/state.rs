@@ -1,7 +1,8 @@
-//! How a member that lacks slots which are compacted away takes another one's state.
+//! Receives a snapshot on a member whose missing slots are compacted away.
 //!
 //! [`replication::Fetching`] tracks the transfer. Open votes for slots after the snapshot are kept.
-//! Meanwhile the member votes for nothing. It goes on to answer heartbeats, and to promise ballots.
+//! Until the transfer ends the member casts no votes, but still responds to heartbeats and promises
+//! ballots.
 
 use crate::core::Timer;
 use crate::engine::{Bad, Paxos, Role};
@@ -11,11 +12,11 @@ use broadcast::{LinkId, Output};
 use bytes::Bytes;
 
 impl Paxos {
-    /// Begins to receive a state.
+    /// Starts to receive a snapshot.
     ///
     /// # Errors
-    /// If this member has all of that already. The connection must then be closed, since only the
-    /// host could read the state off it.
+    /// If this member does not need it. The connection must then be closed, because only the host
+    /// can read a snapshot off it.
     pub(crate) fn fetch(
         &mut self,
         link: LinkId,
@@ -26,37 +27,37 @@ impl Paxos {
         let core = &mut self.core;
         let Begin { history, mark, members } = begin;
         if core.fetching.is_active() {
-            return Err("another state is on its way".to_owned());
+            return Err("another snapshot transfer is in progress".to_owned());
         }
         if mark.slot <= core.log.chosen() {
-            return Err(format!("the state at {} is not needed", mark.slot));
+            return Err(format!("the snapshot at {} is not needed", mark.slot));
         }
         core.history.adopt(history, &mut core.journal, out);
         core.log.announce(mark, &members, &mut core.journal, out);
         core.service.suspend(out);
         core.timers.set(Timer::Fetch, now + core.config.limits.heartbeat);
         if matches!(self.role, Role::Following) {
-            // Until all of the state is here, nothing else can come from the leader.
+            // The leader cannot send anything else until the snapshot is complete.
             core.timers.clear(Timer::Election);
         }
         core.fetching.begin(link, (mark.place.at, (mark, members)), &mut core.links, now, out);
         Ok(())
     }
 
-    /// Tells the leader that this member is alive; gives up a state of which nothing comes any more.
+    /// Sends the leader a keepalive, or aborts a stalled transfer.
     pub(crate) fn fetch_due(&mut self, now: Time, out: &mut Vec<Output>) {
         let core = &mut self.core;
         let Some(link) = core.fetching.link() else { return };
         let limits = core.config.limits;
         if core.fetching.is_stalled(now, limits.snapshot_patience) {
-            return self.refuse(link, "the state on its way stands still".to_owned(), now, out);
+            return self.refuse(link, "the snapshot transfer stalled".to_owned(), now, out);
         }
         core.timers.set(Timer::Fetch, now + limits.heartbeat);
-        self.show_life(link, now, out);
+        self.keep_alive(link, now, out);
     }
 
-    /// The state is installed and durable: the log begins behind it. `rest` are the bytes that came
-    /// after the state.
+    /// Restarts the log after the snapshot, which is now durable. `rest` holds the bytes that
+    /// arrived after the snapshot.
     pub(crate) fn snapshot_installed(
         &mut self,
         link: LinkId,
@@ -72,14 +73,14 @@ impl Paxos {
         if core.service.snapshot_installed(link) {
             let patience = self.core.config.limits.election_timeout;
             self.core.timers.set(Timer::Election, now + patience);
-            self.tell_progress(link, out);
+            self.send_position(link, out);
         }
         self.fetch_ended(link, out);
         self.received(link, rest, now, out);
     }
 
-    /// The host could not use what came, and this member's own state is what it was; or the new
-    /// state is in place of the old one and could not be stored, and then the member cannot go on.
+    /// The host could not use the snapshot. That closes the connection, or is fatal if the snapshot
+    /// has already replaced the old state.
     pub(crate) fn snapshot_refused(
         &mut self,
         link: LinkId,
@@ -92,7 +93,7 @@ impl Paxos {
         }
     }
 
-    /// A connection is gone, and with it the rest of a state that was coming on it.
+    /// Aborts an incomplete transfer whose connection is lost.
     pub(crate) fn fetch_lost(&mut self, link: LinkId, out: &mut Vec<Output>) {
         if self.core.fetching.abort(link) {
             self.core.timers.clear(Timer::Fetch);
@@ -100,16 +101,16 @@ impl Paxos {
         }
     }
 
-    /// What this member lacked is there, or does not come: a proposer may ask again. A leader that it
-    /// began to follow meanwhile does not know yet from where on it must send.
+    /// The transfer has finished or failed, so a proposer may repeat its request. A leader that
+    /// this member started to follow in the meantime still needs its position.
     fn fetch_ended(&mut self, link: LinkId, out: &mut Vec<Output>) {
         if let Some(node) = self.core.links.node(link) {
-            self.learns_anew(node);
+            self.retry_learning(node);
         }
         if let Some((_, on)) = self.core.service.leader()
             && on != link
         {
-            self.tell_progress(on, out);
+            self.send_position(on, out);
         }
     }
 }

@@ -1,14 +1,14 @@
-//! A member's state at a moment, for monitoring and tests.
+//! A member's current status, for monitoring and tests.
 
 use crate::ballot::Ballot;
-use crate::engine::{Paxos, Role as Doing};
+use crate::engine::{Paxos, Role as Activity};
 use crate::leader::Replication;
 use base::{NodeId, Zxid};
 use broadcast::{LinkId, Output};
 use replication::{Configuration, Profile, Relations};
 use std::collections::BTreeMap;
 
-/// What a member does beside accepting and learning.
+/// A member's role, in addition to being an acceptor and a learner.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
     /// It follows a leader, or looks for one.
@@ -17,12 +17,12 @@ pub enum Role {
     Proposer,
     /// It leads. It may not serve yet: see [`Status::serving`].
     Leader,
-    /// Its disk has failed, and it takes part in nothing until it is started again.
+    /// Its disk has failed, and it is inactive until it is restarted.
     Silent,
 }
 
-/// What a member knows at a moment. That may be old: a leader that is cut off takes itself for the
-/// leader for up to an election timeout.
+/// A member's current status. It may be stale: a partitioned leader considers itself the leader for
+/// up to an election timeout.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Status {
     /// Its role.
@@ -35,36 +35,35 @@ pub struct Status {
     pub promised: Ballot,
     /// The last slot for which it has voted.
     pub last_slot: u64,
-    /// The last slot up to which it knows all to be chosen.
+    /// The last slot up to which it knows all values to be chosen.
     pub chosen: u64,
     /// The zxid of the last item up to there.
     pub chosen_at: Zxid,
-    /// The members behind the last chosen slot.
+    /// The members as of the last chosen slot.
     pub configuration: Configuration,
     /// How many voters must accept a value.
     pub accept: usize,
-    /// Only of a leader: up to which slot each other member has accepted its values, and how the
-    /// leader serves it.
+    /// On a leader: each other member's last accepted slot and replication state.
     pub followers: BTreeMap<NodeId, (u64, Replication)>,
 }
 
 impl Paxos {
-    /// This member's state. It copies the configuration, so do not ask for it with every entry.
+    /// This member's status. It copies the configuration, so do not call it for every entry.
     #[must_use]
     pub fn status(&self) -> Status {
         let core = &self.core;
         let role = match &self.role {
-            Doing::Following => Role::Follower,
-            Doing::Preparing(_) => Role::Proposer,
-            Doing::Leading(_) => Role::Leader,
-            Doing::Silent => Role::Silent,
+            Activity::Following => Role::Follower,
+            Activity::Preparing(_) => Role::Proposer,
+            Activity::Leading(_) => Role::Leader,
+            Activity::Silent => Role::Silent,
         };
         let followers = match &self.role {
-            Doing::Leading(leader) => {
+            Activity::Leading(leader) => {
                 let peers = leader.peers.iter();
                 peers.map(|(node, progress)| (*node, (progress.matched, progress.state))).collect()
             }
-            Doing::Following | Doing::Preparing(_) | Doing::Silent => BTreeMap::new(),
+            Activity::Following | Activity::Preparing(_) | Activity::Silent => BTreeMap::new(),
         };
         let members = core.members();
         Status {
@@ -85,9 +84,9 @@ impl Paxos {
     #[must_use]
     pub fn leader(&self) -> Option<NodeId> {
         match &self.role {
-            Doing::Following => self.core.service.leader().map(|(node, _)| node),
-            Doing::Leading(_) => Some(self.core.me()),
-            Doing::Preparing(_) | Doing::Silent => None,
+            Activity::Following => self.core.service.leader().map(|(node, _)| node),
+            Activity::Leading(_) => Some(self.core.me()),
+            Activity::Preparing(_) | Activity::Silent => None,
         }
     }
 
@@ -101,25 +100,25 @@ impl Paxos {
     /// leader's values; `None` unless this member leads it.
     #[must_use]
     pub fn learner(&self, link: LinkId) -> Option<(NodeId, Zxid)> {
-        let Doing::Leading(leader) = &self.role else { return None };
+        let Activity::Leading(leader) = &self.role else { return None };
         let node = self.core.links.node(link)?;
         Some((node, self.core.log.at(leader.peers.get(&node)?.matched)))
     }
 
-    /// Whether this member leads `node`, and that one answers, has caught up and has its vote.
+    /// Whether this member leads `node`, and `node` is responsive, has caught up and may vote.
     #[must_use]
     pub fn is_synced(&self, node: NodeId) -> bool {
-        let Doing::Leading(leader) = &self.role else { return false };
+        let Activity::Leading(leader) = &self.role else { return false };
         leader.peers.get(&node).is_some_and(|progress| progress.is_synced())
     }
 
-    /// This member's standing in its ensemble.
+    /// This member's admission state.
     #[must_use]
     pub fn relations(&self) -> Relations {
         self.core.links.relations()
     }
 
-    /// Sets what this member's configuration file says, for comparison with the others'.
+    /// Sets the content of this member's configuration file, for comparison with its peers'.
     pub fn set_profile(&mut self, profile: Profile, out: &mut Vec<Output>) {
         self.core.links.set_profile(profile, &self.core.log.members().1.configuration, out);
     }
@@ -130,15 +129,15 @@ impl Paxos {
         &self.core.log.members().1.configuration
     }
 
-    /// Whether a change of the members can be proposed now: this member is primary, and no other
-    /// change is under way. Otherwise the engine refuses it.
+    /// Whether the engine would accept a reconfiguration now: this member is primary, and no other
+    /// reconfiguration is in progress.
     #[must_use]
     pub fn may_reconfigure(&self) -> bool {
         match &self.role {
-            Doing::Leading(leader) => {
+            Activity::Leading(leader) => {
                 self.core.service.is_primary() && leader.may_reconfigure(&self.core)
             }
-            Doing::Following | Doing::Preparing(_) | Doing::Silent => false,
+            Activity::Following | Activity::Preparing(_) | Activity::Silent => false,
         }
     }
 }

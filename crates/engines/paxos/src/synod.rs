@@ -1,13 +1,13 @@
-//! The decision of one value: several members propose, and exactly one value is ever chosen.
+//! Single-decree Paxos: several members propose, and exactly one value is ever chosen.
 //!
 //! Each member ([`Synod`]) has three roles. As an *acceptor* it votes, and as a *learner* it counts
 //! votes. As a *proposer* it leads a ballot, a numbered attempt to win votes for one value. A value
 //! is *chosen* when a quorum, normally a majority, has voted for it in the same ballot.
 //!
-//! Votes alone are not enough. A proposer can stop halfway: then the votes that it has won must not
-//! block the others, and must not be overruled if they were a quorum. So each ballot begins with a
-//! question. In this run member 1 stops when "a" is chosen, by its own vote and that of member 2, but
-//! nobody knows it yet. Then member 3 wants "b":
+//! Votes alone are not enough. If a proposer fails halfway, its votes must not block other
+//! proposers, and must not be overruled if they were a quorum. Each ballot therefore starts by
+//! querying the acceptors. In this run member 1 fails when "a" is chosen, by its own vote and that
+//! of member 2, but before any member knows it. Then member 3 proposes "b":
 //!
 //! ```text
 //!  member 1                        member 2                         member 3
@@ -23,33 +23,33 @@
 //!
 //! Ballot 2.3 is round 2 of member 3. Two rules make this safe:
 //!
-//! - **A promise shuts out lower ballots.** The acceptor never again votes in one. So the votes that
-//!   a quorum reports cannot change behind the proposer's back.
-//! - **The highest vote binds.** Any two quorums share a member, so a proposer is told of a value
-//!   that may be chosen. It proposes the value of the highest vote that was reported, and its own
-//!   only if there is none.
+//! - **A promise excludes lower ballots.** The acceptor never again votes in one, so the votes that
+//!   a quorum reports cannot change afterwards.
+//! - **The highest vote is binding.** Any two quorums intersect, so a proposer learns of any value
+//!   that may be chosen. It proposes the value of the highest reported vote, and its own only if
+//!   there is none.
 //!
 //! # When to use it alone
-//! For a fact that is decided once and then holds for ever: who founds a cluster, which
-//! configuration comes next, whether a transaction commits. It needs no leader, and any member can
-//! finish what another one began. For a sequence of values use an engine of [`broadcast`]: its
-//! leader pays for phase 1 once, and not for each value.
+//! Use it for a fact that is decided once and never changes: which member founds a cluster, which
+//! configuration is next, whether a transaction commits. It needs no leader, and any member can
+//! finish what another one began. For a sequence of values use an engine of [`broadcast`], whose
+//! leader runs phase 1 once rather than for each value.
 //!
 //! # How to host it
-//! Give a member one [`Input`] at a time, and then perform every [`Output`] in order.
+//! Pass a member one [`Input`] at a time, and then perform every [`Output`] in order.
 //! `examples/duel.rs` is a small host.
 //!
-//! - **Disk.** Write [`Record::FIRST`] once, when you set a member up. Write each later [`Record`]
-//!   over the one before, so that a crash leaves one of them whole, and say [`Input::Durable`] after
-//!   the sync. At each start, give [`Synod::recover`] what the disk has.
-//! - **A lost disk.** If the record is missing or cannot be read, recover with [`Record::Lost`]. A
-//!   member that forgets its votes and votes again can have a second value chosen.
-//! - **Messages.** Hold each one back until the record that it names in `after` is durable. They may
-//!   be lost, doubled and reordered. [`Message::encode`] makes bytes of them. A host with several
-//!   decisions has a `Synod` for each, and says beside a message which one it is for.
-//! - **Time.** Give [`Input::TimerExpired`] at the deadline.
+//! - **Disk.** Write [`Record::FIRST`] once, when you set a member up. Replace the record
+//!   atomically with each later [`Record`], and send [`Input::Durable`] after the fsync. At each
+//!   start, pass the stored record to [`Synod::recover`].
+//! - **A lost disk.** If the record is missing or unreadable, recover with [`Record::Lost`]. A
+//!   member that forgets its votes and votes again can cause a second value to be chosen.
+//! - **Messages.** Hold each message until the record that it names in `after` is durable. Messages
+//!   may be lost, duplicated and reordered. [`Message::encode`] serializes them. A host with
+//!   several decisions has one `Synod` for each, and tags each message with its decision.
+//! - **Time.** Send [`Input::TimerExpired`] at the deadline.
 //!
-//! Source: Lamport, "Paxos Made Simple", 2001; for the sizes of quorums Howard, Malkhi, Spiegelman,
+//! Source: Lamport, "Paxos Made Simple", 2001; for the quorum sizes Howard, Malkhi, Spiegelman,
 //! "Flexible Paxos", 2016.
 
 mod acceptor;
@@ -69,50 +69,52 @@ pub use message::{BODY_SIZE_MAX, Message, Record, VALUE_SIZE_MAX, Vote};
 use base::{Lsn, NodeId};
 use bytes::Bytes;
 
-/// What a member is told.
+/// An input of a member.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Input {
-    /// The host wants this value to be chosen, or to know which other one is. While an earlier value
-    /// is under way, the later one is dropped. A member that has lost its disk only asks.
+    /// The host proposes this value, and learns whichever value is chosen. The proposal is dropped
+    /// while an earlier one is in progress. A member that has lost its disk only queries the
+    /// others.
     ///
-    /// The host must refuse a value of more than [`VALUE_SIZE_MAX`] bytes; the member panics.
+    /// The host must refuse a value of more than [`VALUE_SIZE_MAX`] bytes, or the member panics.
     Proposed(Bytes),
-    /// The host wants to know what is chosen, and has no value to propose. The member asks the
-    /// others until it knows. It does not finish what a proposer left half done; a proposal does.
+    /// The host wants to learn the chosen value without proposing. The member queries the others
+    /// until it knows. Unlike a proposal, this does not finish an incomplete ballot.
     Asked,
-    /// A message came from this node.
+    /// A message has arrived.
     Received {
-        /// Who sent it. The host vouches for that.
+        /// The sender, which the host has authenticated.
         from: NodeId,
-        /// What it says.
+        /// The message.
         message: Message,
     },
-    /// All records up to this one are durable. It must be a record of this life of the member.
+    /// All records up to this one are durable. The record must be from the member's current run.
     Durable(Lsn),
     /// The deadline has passed.
     TimerExpired,
 }
 
-/// What a member wants done.
+/// A command for the host.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Output {
-    /// Write this record, which replaces all before it. If several wait, the last one is enough.
+    /// Write this record, which replaces all earlier ones. Of several pending records only the last
+    /// needs to be written.
     Persist {
-        /// Its number. They begin at 1 in each life of a member.
+        /// The record's number, which starts at 1 in each run of a member.
         lsn: Lsn,
-        /// All that the member has to remember.
+        /// The member's complete durable state.
         record: Record,
     },
     /// Send this message as soon as a record is durable.
     Send {
-        /// To whom: never to this member itself.
+        /// The receiver, which is never this member.
         to: NodeId,
-        /// What to say.
+        /// The message.
         message: Message,
         /// The record that must be durable before; [`Lsn::ZERO`] if none.
         after: Lsn,
     },
-    /// This value is chosen, now and for ever. It comes once when the member learns it, and again
-    /// for each later `Proposed` and `Asked`.
+    /// This value is chosen, permanently. It is output when the member learns it, and again for
+    /// each later `Proposed` and `Asked`.
     Chosen(Bytes),
 }

@@ -1,7 +1,6 @@
-//! Members in one room: directed scenarios, and random ones.
+//! Directed and random scenarios on a simulated cluster.
 //!
-//! The numbers in the names of tests are those of the scenarios that `docs/protocols/paxos.md`
-//! lists.
+//! The numbers in test names refer to the scenarios in `docs/protocols/paxos.md`.
 
 mod admission;
 mod bad_input;
@@ -13,7 +12,7 @@ mod members;
 mod order;
 mod priorities;
 mod reads;
-#[expect(clippy::wildcard_enum_match_arm, reason = "it looks at a few of many messages")]
+#[expect(clippy::wildcard_enum_match_arm, reason = "only a few message kinds matter here")]
 mod room;
 mod scripts;
 mod states;

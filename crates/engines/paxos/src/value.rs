@@ -1,36 +1,36 @@
-//! What a slot holds.
+//! The values in slots.
 
 use crate::ballot::Ballot;
 use base::{NodeId, Zxid};
 use broadcast::Item;
 use replication::frames::words;
 
-/// The content of a slot. `I` has the bytes of an item: all of it, or a look at where it stands.
+/// The content of a slot. `I` holds the bytes of an item, owned or borrowed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Payload<I = Item> {
-    /// Nothing: it fills a gap, or opens a leadership.
+    /// Fills a gap or starts a leadership.
     NoOp,
-    /// What the service proposed; the only kind that is delivered. With the zxid 0, which no
-    /// proposal has, it is the engine's own: a [`Configuration`](replication::Configuration) of the
-    /// members from now on.
+    /// An item that the service proposed, the only kind that is delivered. With zxid 0, which no
+    /// proposal has, it is the engine's own item: a new
+    /// [`Configuration`](replication::Configuration).
     Item(I),
     /// How many voters must accept a value from now on.
     Quorum(u16),
 }
 
-/// A value with what names it. A leader proposes at most one in a slot, so `origin` and the slot
-/// together name a value for ever, also when later leaders propose it again.
+/// A value with its identity. A leader proposes at most one value per slot, so `origin` and the
+/// slot identify it permanently, even when later leaders propose it again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Value<I = Item> {
     /// The ballot in which it was proposed first.
     pub origin: Ballot,
     /// The zxid of an item; else that of the last item before it, as far as its proposer knew.
     pub at: Zxid,
-    /// What it holds.
+    /// The content.
     pub payload: Payload<I>,
 }
 
-/// A value that is looked at where it stands.
+/// A value that borrows its item from a run.
 pub(crate) type Seen<'r> = Value<&'r [u8]>;
 
 impl<I> Value<I> {
@@ -49,7 +49,7 @@ impl<I: AsRef<[u8]>> Value<I> {
         Value { origin, at, payload: Payload::NoOp }
     }
 
-    /// The bytes of its item, which the limits count.
+    /// The item bytes that count towards the limits.
     pub(crate) fn len(&self) -> usize {
         match &self.payload {
             Payload::Item(item) => item.as_ref().len(),
@@ -57,7 +57,7 @@ impl<I: AsRef<[u8]>> Value<I> {
         }
     }
 
-    /// How many bytes it takes in a run at the most.
+    /// The maximum encoded size in a run, in bytes.
     pub(crate) fn size(&self) -> usize {
         self.len() + crate::run::VALUE_OVERHEAD
     }
@@ -73,11 +73,11 @@ impl<I: AsRef<[u8]>> Value<I> {
     }
 }
 
-/// Reads rounds, slots and positions. There is always a next one.
+/// Reads rounds, slots and positions, and rejects numbers whose successors could overflow.
 pub(crate) fn numbers<const N: usize>(bytes: &mut &[u8]) -> Result<[u64; N], &'static str> {
     let numbers = words(bytes)?;
     let is_good = numbers.iter().all(|number| *number <= NUMBER_MAX);
-    if is_good { Ok(numbers) } else { Err("it has a number that is higher than any may be") }
+    if is_good { Ok(numbers) } else { Err("a number is out of range") }
 }
 
 /// Reads a ballot.

@@ -1,9 +1,9 @@
 //! A replicated counter: three members in one process, hosted in a hundred lines.
 //!
-//! `cargo run -p raft --example replicated_counter`. Links are queues and time is a number here; the order in
-//! which the host does things is the one that a real host must keep.
+//! Run it with `cargo run -p raft --example replicated_counter`. Links are queues and time is a
+//! number, but the host performs its steps in the order that a real host must keep.
 
-#![expect(clippy::wildcard_enum_match_arm, reason = "nothing fails in this world")]
+#![expect(clippy::wildcard_enum_match_arm, reason = "nothing fails in this example")]
 
 use base::{Lsn, Machine, NodeId, Rng, Time, Zxid};
 use broadcast::{Context, Input, LinkId, Output, Proposal, View};
@@ -21,7 +21,7 @@ struct Member {
     written: Lsn,
     /// The last record that is durable.
     durable: Lsn,
-    /// Outputs in their order. The first one waits until the record that it names is durable.
+    /// Pending outputs in order. The first one waits until the record that it names is durable.
     gated: VecDeque<Output>,
 }
 
@@ -29,7 +29,7 @@ struct Member {
 struct World {
     now: Time,
     members: BTreeMap<u64, Member>,
-    /// For each end of a connection the other one: a member, and the number that it knows it by.
+    /// Maps each end of a connection to the other end: a member and its link id.
     links: BTreeMap<(u64, LinkId), (u64, LinkId)>,
     /// Inputs that are still to be given to a member.
     inbox: VecDeque<(u64, Input)>,
@@ -40,7 +40,7 @@ impl World {
         let config = Config::new(NodeId(id), 42, configuration.clone());
         let mut out = Vec::new();
         let engine = Raft::recover(config, Durable::default(), Rng::new(id), self.now, &mut out)
-            .expect("an empty disk is a good one");
+            .expect("an empty disk is valid");
         let (written, durable, gated) = Default::default();
         let member = Member { engine, counter: 0, primary: None, written, durable, gated };
         self.members.insert(id, member);
@@ -50,7 +50,7 @@ impl World {
     /// Gives a member one input, and performs all its outputs before the next one.
     fn give(&mut self, id: u64, input: Input) {
         let mut out = Vec::new();
-        let member = self.members.get_mut(&id).expect("nobody leaves");
+        let member = self.members.get_mut(&id).expect("no member leaves");
         member.engine.handle(self.now, input, &mut out);
         self.perform(id, out);
     }
@@ -59,7 +59,8 @@ impl World {
         for output in out {
             let member = self.members.get_mut(&id).expect("it acts");
             match output {
-                // A real host writes the record to a file here, and syncs before it says Durable.
+                // A real host writes the record to a file here, and fsyncs before it reports
+                // Durable.
                 Output::Persist { lsn, .. } => member.written = lsn,
                 Output::Dial { link, addresses, channel } => {
                     let to: u64 = addresses[0].parse().expect("an address is an id here");
@@ -99,7 +100,7 @@ impl World {
                 Output::Deliver { item, .. } => member.counter += i64::from(item[0]),
                 Output::View(View::Primary { last }) => member.primary = Some(last),
                 Output::View(_) => member.primary = None,
-                _ => {} // nothing else happens where no disk fails and nobody is slow
+                _ => {} // no other outputs occur without disk failures or slow members
             }
         }
     }
@@ -109,7 +110,7 @@ impl World {
         let mut members = self.members.iter_mut();
         let (id, last) = members
             .find_map(|(id, member)| Some((*id, member.primary.as_mut()?)))
-            .expect("somebody leads");
+            .expect("a member leads");
         *last = last.next();
         let item = Bytes::copy_from_slice(&[amount]);
         let proposal = Proposal { context: Context(u64::from(amount)), at: *last, item };

@@ -1,4 +1,4 @@
-//! Follows this member's admission ([`replication::Admission`]), and handles the notes of other members.
+//! Reacts to changes of admission ([`replication::Admission`]) and handles the notes of peers.
 
 use crate::engine::{Raft, Role};
 use crate::follower::{Bad, diverged};
@@ -7,7 +7,7 @@ use broadcast::{LinkId, Output};
 use replication::Note;
 
 impl Raft {
-    /// Follows a change of this member's admission, or of a connected member's.
+    /// Reacts to a change in the admission of this member or of a connected peer.
     pub(crate) fn review_admission(&mut self, now: Time, out: &mut Vec<Output>) {
         let core = &mut self.core;
         core.links.review(core.log.configuration().1, now, &mut core.journal, out);
@@ -25,8 +25,8 @@ impl Raft {
         }
     }
 
-    /// Tells a new leader the last committed item, which it must have too.
-    pub(crate) fn tell_last_committed(&mut self, link: LinkId, out: &mut Vec<Output>) {
+    /// Sends a new leader the last committed item, so that it can detect divergence.
+    pub(crate) fn send_last_committed(&mut self, link: LinkId, out: &mut Vec<Output>) {
         if let Some((index, name)) = self.core.log.last_committed_item() {
             self.core.links.send_note(
                 link,
@@ -38,7 +38,7 @@ impl Raft {
 
     /// # Errors
     /// If this member has diverged from its leader.
-    pub(crate) fn note_came(
+    pub(crate) fn note_received(
         &mut self,
         link: LinkId,
         note: Note,

@@ -1,9 +1,9 @@
-//! Elections: how a member asks for votes and counts them, and how others answer.
+//! Elections: requesting, granting and counting votes.
 //!
-//! Invariants: nobody votes twice in a term, also across crashes. So a vote for another member
-//! leaves only when term and vote are durable, and a candidate's own vote counts only then. A
-//! PreVote changes no term and no vote, on either side. Source: dissertation, sections 3.4, 3.6 and
-//! 9.6.
+//! Invariants: no member votes twice in a term, even across crashes. A vote for another member is
+//! therefore sent only when term and vote are durable, and a candidate counts its own vote only
+//! then. A PreVote changes no term and no vote on either side.
+//! Source: dissertation, sections 3.4, 3.6 and 9.6.
 
 use crate::core::Core;
 use crate::engine::{Raft, Role};
@@ -14,11 +14,11 @@ use replication::emit;
 use std::collections::BTreeMap;
 use trace::Ensemble as Event;
 
-/// A member that stands for election, or asks whether it should.
+/// A candidate or pre-candidate.
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct Candidate {
     pub(crate) kind: Campaign,
-    /// The beginning of this stage. A candidate that wins reports how long it took.
+    /// When this stage began. A winning candidate reports the duration.
     pub(crate) since: Time,
     /// The voters that have answered, and whether they agreed. This member's own vote is among them
     /// once it is durable.
@@ -32,7 +32,7 @@ pub(crate) enum Campaign {
     Pre,
     /// The member has begun a new term, and asks for votes in it.
     Real,
-    /// As `Real`, because the leader told it to: voters take part although they hear that leader.
+    /// Like `Real`, but requested by the leader: voters take part although that leader is alive.
     Transfer,
 }
 
@@ -77,7 +77,7 @@ impl Raft {
             let epoch = core.log.last_term().cast_signed();
             emit(Event::ElectionStarted { round: round + 1, zxid, epoch }, out);
         }
-        core.heard = None;
+        core.last_contact = None;
         core.reset_election(now);
         let mut votes = BTreeMap::new();
         if kind == Campaign::Pre {
@@ -94,9 +94,8 @@ impl Raft {
         self.role = Role::Candidate(candidate);
     }
 
-    /// A connection to a member is ready while a campaign is under way: asks it as well, if it
-    /// votes.
-    pub(crate) fn ask_late(&mut self, node: NodeId, link: LinkId, out: &mut Vec<Output>) {
+    /// Requests the vote of a voter whose connection became ready during the campaign.
+    pub(crate) fn request_late_vote(&mut self, node: NodeId, link: LinkId, out: &mut Vec<Output>) {
         let Role::Candidate(candidate) = &self.role else { return };
         if self.core.log.configuration().1.is_voter(node) {
             let request = candidate.request(&self.core);
@@ -113,11 +112,11 @@ impl Raft {
         now: Time,
         out: &mut Vec<Output>,
     ) {
-        if !claim.transfer && self.holds_to_leader(now) {
+        if !claim.transfer && self.is_bound_to_leader(now) {
             if claim.pre {
                 self.answer_vote(link, true, false, out);
             }
-            return; // its later term would end a leadership that works
+            return; // its later term would depose a healthy leader
         }
         if claim.pre {
             let grants = claim.term > self.core.term && self.would_vote(from, link, claim);
@@ -150,23 +149,22 @@ impl Raft {
     /// Whether this member could vote for a candidate with this log.
     fn would_vote(&self, from: NodeId, link: LinkId, claim: &Claim) -> bool {
         let (core, log) = (&self.core, &self.core.log);
-        // A candidate with an empty log has its configuration from its host. If it is still to be
-        // added here, it must not be elected: it would found an ensemble that the others know
-        // nothing of.
+        // A candidate with an empty log has its configuration from its host. If it has not been
+        // added here yet, it must not be elected, or it would found a separate ensemble.
         let founds = claim.last_index == 0 && !log.configuration().1.is_voter(from);
         // A candidate that knows that this member is lost counts the vote only where that is safe.
         let is_known = !core.links.admission.is_empty() && core.links.peer_votes(link).is_some();
         (core.votes || is_known) && !founds && log.is_up_to_date(claim.last_term, claim.last_index)
     }
 
-    /// Whether this member leads or hears its leader, and so elects nobody else.
-    fn holds_to_leader(&self, now: Time) -> bool {
+    /// Whether this member leads or has recent contact with its leader, and so elects no other.
+    fn is_bound_to_leader(&self, now: Time) -> bool {
         let knows = match &self.role {
             Role::Leader(_) => true,
-            Role::Follower(_) | Role::Candidate(_) => self.core.hears_leader(now),
+            Role::Follower(_) | Role::Candidate(_) => self.core.has_live_leader(now),
             Role::Silent => false,
         };
-        knows && self.core.config.holds_to_leader()
+        knows && self.core.config.is_bound_to_leader()
     }
 
     fn is_leaderless(&self) -> bool {
@@ -197,7 +195,7 @@ impl Raft {
         }
     }
 
-    /// Ends the campaign if it is won or lost by now.
+    /// Ends the campaign if it is won or lost.
     pub(crate) fn settle_candidate(&mut self, now: Time, out: &mut Vec<Output>) {
         let Role::Candidate(candidate) = &mut self.role else { return };
         let me = self.core.me();

@@ -1,4 +1,4 @@
-//! What the host gives an engine at its start: settings, and what is on the disk.
+//! The engine's startup inputs: its settings and its durable state.
 
 use base::{NodeId, Zxid};
 use broadcast::{Addresses, Base, Log, Slot};
@@ -7,37 +7,37 @@ use replication::{Configuration, Lease, Limits};
 /// The settings of one member's engine. They do not change while it runs.
 #[derive(Clone, Debug, Hash)]
 pub struct Config {
-    /// This member's id. It belongs to one disk for good: a member that is started under the id of
-    /// another one, or with an empty disk under its own old id, can vote twice in a term. For a
-    /// disk that was lost see [`Durable::is_lost`].
+    /// This member's id, which is permanently tied to one disk. A member started with another
+    /// member's id, or with its own id and an empty disk, can vote twice in a term. For a lost disk
+    /// see [`Durable::is_lost`].
     pub me: NodeId,
     /// A number that all members of one ensemble share and no other ensemble has. Connections
     /// between different clusters are refused, so a wrong address does no harm.
     pub cluster: u64,
-    /// The addresses on which this member accepts the others. [`Config::new`] takes those by which
-    /// `initial` names it.
+    /// The addresses on which this member listens for peers. [`Config::new`] takes them from
+    /// `initial`.
     pub listen: Addresses,
-    /// The members until an entry of the log names others; after that it is not looked at any more.
+    /// The members until a log entry replaces them; after that this field is ignored.
     ///
-    /// The founding members must all be given the same one: with different ones two majorities
-    /// could elect two leaders. A member that is added later is given those that are there, without
-    /// itself, so that it cannot found an ensemble of its own.
+    /// All founding members must get the same value, or two majorities could elect two leaders. A
+    /// member that is added later gets the existing members without itself, so that it cannot found
+    /// an ensemble of its own.
     pub initial: Configuration,
-    /// Finds the new members in an item that changes them; `None` for all other items. It is asked
-    /// about every item, so it must be quick, and must give the same answer on every member.
+    /// Extracts the new members from a reconfiguration item; `None` for all other items. It is
+    /// called for every item, so it must be fast, and must return the same result on every member.
     pub names: fn(&[u8]) -> Option<Configuration>,
-    /// PreVote: a member asks whether it would be elected before it begins a new term. Default:
-    /// yes. Without it a member that was cut off comes back with a later term and ends a leadership
-    /// that works (dissertation, section 9.6).
+    /// PreVote: a member checks that it would be elected before it starts a new term. Default:
+    /// true. Without it, a partitioned member returns with a later term and deposes a healthy
+    /// leader (dissertation, section 9.6).
     pub pre_vote: bool,
-    /// CheckQuorum: a leader that hears no quorum for an election timeout steps down, and members
-    /// that hear their leader elect nobody else. Default: yes. Without it a leader that is cut off
-    /// goes on to take proposals that can never be committed.
+    /// CheckQuorum: a leader steps down after an election timeout without responses from a quorum,
+    /// and members in contact with their leader elect no other. Default: true. Without it, a
+    /// partitioned leader keeps accepting proposals that can never be committed.
     pub check_quorum: bool,
-    /// Lets a leader answer linearizable reads at once while its lease lasts, and not after a round
-    /// of heartbeats. Default: `None`, because it trusts clocks: see [`Lease`].
+    /// Lets a leader answer linearizable reads without a heartbeat round while its lease lasts.
+    /// Default: `None`, because leases depend on clocks: see [`Lease`].
     pub lease: Option<Lease>,
-    /// Times and sizes.
+    /// Timeouts and size limits.
     pub limits: Limits,
 }
 
@@ -53,15 +53,15 @@ impl Config {
         Config { me, cluster, listen, initial, names, pre_vote, check_quorum, lease, limits }
     }
 
-    /// Whether members that hear their leader elect nobody else. Leases rest on that as well.
-    pub(crate) fn holds_to_leader(&self) -> bool {
+    /// Whether members in contact with their leader refuse to elect another. Leases depend on this
+    /// too.
+    pub(crate) fn is_bound_to_leader(&self) -> bool {
         self.check_quorum || self.lease.is_some()
     }
 }
 
-/// What a member finds on its disk when it starts: all that its earlier run had made durable.
-/// Nothing of it may be left out; a member that forgets a vote or an entry can undo what was
-/// committed.
+/// Everything that a member's previous run made durable. The host must pass all of it: a member
+/// that forgets a vote or an entry can undo a commit.
 #[derive(Clone, Debug, Default)]
 pub struct Durable {
     /// The register [`TERM`]; 0 if it was never written.
@@ -70,18 +70,16 @@ pub struct Durable {
     pub vote: i64,
     /// The register [`VOTE_TERM`]; 0 if it was never written.
     pub vote_term: i64,
-    /// Every [`Record::Base`](broadcast::Record::Base) and
-    /// [`Record::Announced`](broadcast::Record::Announced) that is still there, in the order in
-    /// which they were written. The engine finds out which of them holds for the state at
-    /// `applied`.
+    /// Every remaining [`Record::Base`](broadcast::Record::Base) and
+    /// [`Record::Announced`](broadcast::Record::Announced), in write order. The engine selects the
+    /// one that matches the state at `applied`.
     pub bases: Vec<Base>,
     /// The slots of the log by index, without a gap.
     pub slots: Vec<Slot>,
     /// The last zxid in the service's durable state. The engine delivers what follows it.
     pub applied: Zxid,
-    /// Whether this member had a disk before, and lost it. It has then forgotten its votes and what
-    /// it acknowledged, so it only follows, until a leader has readmitted it. The register
-    /// `lost` then becomes 0.
+    /// Whether this member has lost its disk, and with it its votes and acknowledgements. It then
+    /// only follows until a leader readmits it, which sets the register `lost` to 0.
     pub is_lost: bool,
     /// The register [`HISTORY`]; 0 if it was never written.
     pub history: u64,
@@ -110,13 +108,13 @@ pub const TERM: &str = "term";
 pub const VOTE: &str = "vote";
 /// The register that holds the term of the vote.
 ///
-/// The three are written in the order term, vote, term of the vote, and the vote is sent when all
-/// are durable. A crash between two of them leaves a vote whose term is not the current one: it
-/// counts for nothing, and nobody was told of it.
+/// The registers are written in the order [`TERM`], [`VOTE`], `VOTE_TERM`, and the vote is sent
+/// when all are durable. A crash in between leaves a vote of an older term, which is ignored and
+/// was never sent.
 pub const VOTE_TERM: &str = "voteTerm";
-/// The register that tells apart logs that began with different states.
+/// The register that distinguishes logs that began with different imported states.
 ///
-/// A log that began with an imported state has a number that only members with the same state
-/// share; it is 0, or was never written, if the log began with nothing. Members with different
-/// histories refuse each other's connections, since each takes its own beginning for committed.
+/// Only members that imported the same state share the number. It is 0 or unset if the log began
+/// empty. Members with different histories refuse each other's connections, because each considers
+/// its own initial state committed.
 pub const HISTORY: &str = replication::History::REGISTER;

@@ -1,5 +1,4 @@
-//! What a member keeps whatever its role is: the hard state (term and vote), log, connections,
-//! timers.
+//! The state that every role uses: hard state (term and vote), log, connections and timers.
 
 use crate::config::{Config, Durable, TERM, VOTE, VOTE_TERM};
 use crate::frames::Message;
@@ -13,48 +12,47 @@ use replication::{
 };
 use std::sync::Arc;
 
-/// What a member can wait for. Each timer is set or clear, and setting it again moves it.
+/// A member's timers. Setting a timer that is already set moves its deadline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum Timer {
-    /// Followers and candidates: no leader was heard, so this member stands for election.
+    /// Followers and candidates: the election timeout.
     Election,
     /// Leaders: the next heartbeat.
     Heartbeat,
-    /// Leaders: the target of a transfer has not taken over, so this member goes on.
+    /// Leaders: the target of a leadership transfer has not taken over in time.
     Transfer,
-    /// Members that receive a state: they tell the leader that they are alive, and give up a
-    /// transfer that stands still.
+    /// Members that receive a snapshot: send a keepalive to the leader, or abort a stalled
+    /// transfer.
     Fetch,
-    /// The port could not be opened, and is tried again.
+    /// Retry a port that could not be bound.
     Listen,
 }
 
-/// The part of a member that outlives its roles: followers, candidates and leaders all work on it.
+/// The part of a member that outlives its roles.
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct Core {
     pub(crate) config: Config,
     pub(crate) term: u64,
-    /// Whom this member voted for in `term`.
+    /// The member that this one voted for in `term`.
     pub(crate) vote: Option<NodeId>,
-    /// The journal record that made term and vote what they are. Whatever claims one of them waits
-    /// until it is durable.
+    /// The journal record that last changed term or vote. Messages that depend on either wait until
+    /// it is durable.
     pub(crate) hard: Lsn,
     pub(crate) journal: Persisted,
     pub(crate) log: Log,
     pub(crate) links: Links,
     pub(crate) rng: Rng,
     pub(crate) timers: Timers<Timer>,
-    /// The last entry up to which the log is known to be that of the term's leader; what is behind
-    /// it may still be replaced. It belongs to the term and not to the role: a follower that stood
-    /// for election in vain knows it still.
+    /// The last index up to which the log is known to match that of the term's leader; later
+    /// entries may still be replaced. It belongs to the term, not the role, so it survives a failed
+    /// PreVote.
     pub(crate) matched: u64,
     pub(crate) service: Service,
-    /// When a leader was last heard; `None` if this member need not hold to one any more.
-    pub(crate) heard: Option<Time>,
-    /// The search for a leader, for the trace: `None` while one is known, and until the first
-    /// election time-out without one.
+    /// When the leader last sent a message; `None` if this member is free to elect another.
+    pub(crate) last_contact: Option<Time>,
+    /// The search for a leader, for the trace. It starts at the first election timeout without one.
     pub(crate) search: Option<Search>,
-    /// The state that a leader is sending in place of the log.
+    /// The snapshot that is being received from a leader.
     pub(crate) fetching: Fetching<Snapshot>,
     /// Whether this member's vote counts; see [`replication::Admission`].
     pub(crate) votes: bool,
@@ -83,9 +81,9 @@ impl Core {
         admission.set_origin(log.origin().unwrap_or_default(), log.last_index() > 0);
         let votes = admission.votes();
         let links = Links::new(config.me, config.cluster, config.limits.patience(), admission);
-        // A lease outlives the restart of a voter: this member may have answered the leader just
-        // before, so it elects nobody else for an election timeout.
-        let heard = (config.lease.is_some() && term > 0).then_some(now);
+        // A lease outlives a voter's restart: this member may have just acknowledged a heartbeat,
+        // so it elects no other leader for an election timeout.
+        let last_contact = (config.lease.is_some() && term > 0).then_some(now);
         let core = Core {
             config,
             term,
@@ -98,7 +96,7 @@ impl Core {
             timers: Timers::default(),
             service: Service::default(),
             matched: 0,
-            heard,
+            last_contact,
             search: None,
             fetching: Fetching::IDLE,
             votes,
@@ -107,8 +105,7 @@ impl Core {
         Ok(core)
     }
 
-    /// The history that greetings name: 0 while the log is empty, 1 if it began with nothing, else
-    /// the number of the state that it began with.
+    /// The history that this member announces in its greetings.
     pub(crate) fn history(&self) -> u64 {
         self.history.announced(self.log.last_index())
     }
@@ -150,16 +147,16 @@ impl Core {
         self.hard <= self.journal.durable
     }
 
-    /// Waits for a leader from now on, for a time between one and two election timeouts. All
-    /// lengths are equally likely, so members rarely stand for election at once.
+    /// Restarts the election timer with a uniformly random duration between one and two election
+    /// timeouts, so that members rarely stand for election simultaneously.
     pub(crate) fn reset_election(&mut self, now: Time) {
         let timeout = self.config.limits.election_timeout;
         let wait = timeout + random_below(&mut self.rng, timeout);
         self.timers.set(Timer::Election, now + wait);
     }
 
-    /// After a start: waits for up to two and a half heartbeats only, if it can. A PreVote disturbs
-    /// nobody, and if there is a leader, it is heard by then.
+    /// Starts the first election timer, with at most two and a half heartbeats where that is safe.
+    /// A PreVote is not disruptive, and an existing leader will have made contact by then.
     pub(crate) fn begin_election(&mut self, now: Time) {
         if !self.config.pre_vote || self.config.lease.is_some() {
             return self.reset_election(now);
@@ -169,12 +166,11 @@ impl Core {
         self.timers.set(Timer::Election, now + wait);
     }
 
-    /// The leader's connection broke, which says more than silence, so the next election comes
-    /// soon.
+    /// Schedules an early election, because a broken connection to the leader is stronger evidence
+    /// of failure than silence.
     ///
-    /// The voters stand one after the other by id, the largest first, half a heartbeat apart: so
-    /// they do not split the votes, and one that lacks entries or has died as well costs the others
-    /// no more than half a heartbeat.
+    /// The voters stand in descending order of id, half a heartbeat apart. This avoids split votes,
+    /// and a voter that lags or has also failed delays the others by at most half a heartbeat.
     pub(crate) fn hasten_election(&mut self, lost: NodeId, now: Time) {
         let (_, members) = self.log.configuration();
         let me = self.me();
@@ -185,10 +181,10 @@ impl Core {
         self.timers.set(Timer::Election, now + wait);
     }
 
-    /// Whether a leader was heard within an election timeout.
-    pub(crate) fn hears_leader(&self, now: Time) -> bool {
+    /// Whether the leader has sent a message within an election timeout.
+    pub(crate) fn has_live_leader(&self, now: Time) -> bool {
         let timeout = self.config.limits.election_timeout;
-        self.heard.is_some_and(|heard| now.since(heard) < timeout)
+        self.last_contact.is_some_and(|last_contact| now.since(last_contact) < timeout)
     }
 
     /// Sends a message to the primary, if the service is a replica.
@@ -198,8 +194,8 @@ impl Core {
         }
     }
 
-    /// Keeps the connections in line with the configuration: new members are dialled as soon as an
-    /// entry names them, removed ones are left when that entry is committed.
+    /// Dials new members as soon as an entry names them, and disconnects removed members once that
+    /// entry is committed.
     pub(crate) fn follow_members(&mut self, now: Time, out: &mut Vec<Output>) {
         let index = self.log.configuration().0;
         if !self.links.is_following((index, index <= self.log.committed())) {
@@ -207,7 +203,7 @@ impl Core {
         }
     }
 
-    /// Lets a log that is still empty begin with the same members as the others' logs.
+    /// Gives an empty log the same initial configuration as the peers' logs.
     pub(crate) fn take_origin(&mut self, out: &mut Vec<Output>) {
         if let Some(origin) = self.links.admission.take_origin()
             && self.log.set_origin(&origin, &mut self.journal, out)
@@ -216,7 +212,7 @@ impl Core {
         }
     }
 
-    /// Dials the members again whose time has come.
+    /// Dials the members whose retry is due.
     pub(crate) fn redial(&mut self, now: Time, out: &mut Vec<Output>) {
         self.links.redial(roster(&self.log), now, out);
     }

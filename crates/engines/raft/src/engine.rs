@@ -1,8 +1,8 @@
-//! The engine: takes one input after the other, and leads it to the role that this member has.
+//! The engine: dispatches each input to the member's current role.
 //!
-//! After each input everything is settled that can follow from it: an election is won, entries are
-//! committed, followers are served, acknowledgements leave. So no handler needs to know what else
-//! its change makes possible.
+//! After each input the `settle_*` methods perform all work that has become possible: winning an
+//! election, committing, replicating and acknowledging. Handlers therefore need not know the
+//! consequences of their changes.
 
 use crate::candidate::{Campaign, Candidate, Claim};
 use crate::config::{Config, Durable};
@@ -20,29 +20,29 @@ use replication::{
 use std::collections::BTreeMap;
 use trace::Ensemble as Event;
 
-/// The engine of one member. [The crate's page](crate) says how to host it.
+/// The engine of one member. The [crate documentation](crate) explains how to host it.
 #[derive(Clone, Debug, Hash)]
 pub struct Raft {
     pub(crate) core: Core,
     pub(crate) role: Role,
 }
 
-/// The role of a member, with what only that role knows.
+/// A member's role, with the state that only this role has.
 #[derive(Clone, Debug, Hash)]
 pub(crate) enum Role {
     Follower(Follower),
     Candidate(Candidate),
     Leader(Box<Leader>),
-    /// The disk has failed. This member takes part in nothing until it is started again.
+    /// The disk has failed. The member is inactive until it is restarted.
     Silent,
 }
 
 impl Raft {
-    /// Starts a member from what is on its disk, as a follower that does not know a leader yet. A
-    /// new member starts from [`Durable::default`].
+    /// Starts a member from its durable state, as a follower without a leader. A new member starts
+    /// from [`Durable::default`].
     ///
     /// # Errors
-    /// If the log has a gap, or something in it cannot be read.
+    /// If the log has a gap or cannot be decoded.
     pub fn recover(
         config: Config,
         durable: Durable,
@@ -53,14 +53,12 @@ impl Raft {
         Raft::recover_at(config, durable, BTreeMap::new(), rng, now, out)
     }
 
-    /// As [`Raft::recover`], but members are dialled at these addresses, and not at those in the
-    /// log.
+    /// Like [`Raft::recover`], but `addresses` override the members' addresses in the log.
     ///
-    /// The log keeps the addresses that members had when it was written. If all members have moved
-    /// since, for example to a new network, they could not find each other by the log, and so could
-    /// not agree on an entry with the new addresses either. Addresses decide nothing else: who
-    /// votes is taken from the log alone. A member that is not in `addresses` is dialled where the
-    /// log says.
+    /// The log holds the addresses that members had when it was written. If all members have since
+    /// moved, for example to a new network, they can neither reach each other nor commit an entry
+    /// with the new addresses. The set of voters is still taken from the log alone, as is the
+    /// address of any member missing from `addresses`.
     ///
     /// # Errors
     /// As for [`Raft::recover`].
@@ -77,8 +75,8 @@ impl Raft {
         Ok(Raft::begin(core.map_err(Corrupt)?, addresses, now, out))
     }
 
-    /// As [`Raft::recover_at`], for a host that gives back every register of the journal. The
-    /// ensemble then has an identity, and a member with an empty disk votes only if that is safe.
+    /// Like [`Raft::recover_at`], for a host that passes back every journal register. The ensemble
+    /// then has an identity, and a member with an empty disk votes only if that is safe.
     ///
     /// # Errors
     /// As for [`Raft::recover`].
@@ -113,19 +111,19 @@ impl Raft {
         raft
     }
 
-    /// Dials all members where the log says from now on. To be called when an entry has named their
-    /// addresses that is newer than what [`Raft::recover_at`] was given.
+    /// Uses the addresses in the log from now on. Call it when an entry has set newer addresses
+    /// than those passed to [`Raft::recover_at`].
     pub fn follow_addresses_of_log(&mut self) {
         self.core.links.addresses.clear();
     }
 
-    /// Replaces the source of randomness. For hosts that explore every schedule, and so must decide
-    /// themselves what is drawn.
+    /// Replaces the source of randomness, for hosts that explore every schedule and must control
+    /// each draw.
     pub fn reseed(&mut self, rng: Rng) {
         self.core.rng = rng;
     }
 
-    /// Becomes a follower in the same term, of no leader yet.
+    /// Becomes a follower without a leader, in the same term.
     pub(crate) fn become_follower(&mut self, now: Time, out: &mut Vec<Output>) {
         let core = &mut self.core;
         if matches!(self.role, Role::Leader(_)) {
@@ -140,7 +138,7 @@ impl Raft {
         self.role = Role::Follower(Follower::default());
     }
 
-    /// Becomes a follower in a later term, of no leader yet.
+    /// Becomes a follower without a leader, in a later term.
     pub(crate) fn become_follower_in(&mut self, term: u64, now: Time, out: &mut Vec<Output>) {
         let reason = format!("term {term} has begun");
         if let Role::Leader(_) = &self.role {
@@ -152,7 +150,7 @@ impl Raft {
         self.become_follower(now, out);
     }
 
-    /// Handles every message that is complete with these bytes.
+    /// Handles every message that these bytes complete.
     pub(crate) fn received(
         &mut self,
         link: LinkId,
@@ -173,14 +171,14 @@ impl Raft {
                 }
                 Next::Greeted => {
                     self.review_admission(now, out);
-                    self.look_at_links(now, out);
+                    self.check_links(now, out);
                     Ok(())
                 }
                 Next::Changed => {
                     self.review_admission(now, out);
                     Ok(())
                 }
-                Next::Note(note) => self.note_came(link, note, out),
+                Next::Note(note) => self.note_received(link, note, out),
                 Next::Bad(reason) => Err(reason),
             };
             if let Err(reason) = result {
@@ -189,7 +187,7 @@ impl Raft {
         }
     }
 
-    /// Closes a connection because of what came on it, or did not come.
+    /// Closes a connection after a protocol error or a timeout.
     pub(crate) fn refuse(
         &mut self,
         link: LinkId,
@@ -208,7 +206,7 @@ impl Raft {
         {
             progress.reconnected(last);
         }
-        self.ask_late(node, link, out);
+        self.request_late_vote(node, link, out);
     }
 
     fn link_down(&mut self, link: LinkId, reason: String, now: Time, out: &mut Vec<Output>) {
@@ -221,21 +219,21 @@ impl Raft {
             progress.disconnected();
             emit(Event::LearnerLost { learner: node, reason: reason.clone() }, out);
         }
-        self.look_at_leader(reason, now, out);
+        self.check_leader_link(reason, now, out);
     }
 
-    /// A member has connected anew, which closed its earlier connections: the leader's may be among
-    /// them, or the one on which a state was coming.
-    fn look_at_links(&mut self, now: Time, out: &mut Vec<Output>) {
+    /// A peer has reconnected, which closed its earlier connections. These may include the leader's
+    /// connection or that of an incoming snapshot.
+    fn check_links(&mut self, now: Time, out: &mut Vec<Output>) {
         if let Some(link) = self.core.fetching.link()
             && !self.core.links.is_ready(link)
         {
             self.fetch_lost(link, now);
         }
-        self.look_at_leader("it connected again".to_owned(), now, out);
+        self.check_leader_link("the peer reconnected".to_owned(), now, out);
     }
 
-    fn look_at_leader(&mut self, reason: String, now: Time, out: &mut Vec<Output>) {
+    fn check_leader_link(&mut self, reason: String, now: Time, out: &mut Vec<Output>) {
         if self.core.service.leader().is_some_and(|(_, link)| !self.core.links.is_ready(link)) {
             self.leader_lost(reason, now, out);
         }
@@ -254,7 +252,7 @@ impl Raft {
             return Ok(());
         }
         if message.is_from_leader() {
-            self.hear_leader(from, link, now, out)?;
+            self.leader_contacted(from, link, now, out)?;
         }
         match message {
             Message::Vote { term, last_index, last_term, pre, transfer } => {
@@ -296,15 +294,15 @@ impl Raft {
                 self.core.service.queue_answer(behind, letter);
                 self.core.service.release_answers(self.core.log.committed(), out);
             }
-            Message::Greeting(..) => unreachable!("the connections greet by themselves"),
+            Message::Greeting(..) => unreachable!("`Links` handles greetings"),
         }
         Ok(())
     }
 
-    /// The rule of terms, which goes before everything else: says whether the message counts.
+    /// Applies the term rules before any other handling. Returns whether to process the message.
     ///
-    /// A later term makes this member a follower in that term. A message of an earlier term does
-    /// not count; a leader that sent it is told the current term.
+    /// A later term makes this member a follower in that term. A message of an earlier term is
+    /// dropped; if a leader sent it, the response carries the current term.
     fn is_of_this_term(
         &mut self,
         message: &Message,
@@ -315,7 +313,7 @@ impl Raft {
         let Some(term) = message.term() else { return Ok(true) };
         let is_vote = matches!(message, Message::Vote { .. } | Message::VoteResponse { .. });
         if is_vote {
-            return Ok(true); // a vote must not end a leadership that works: see `vote_asked`
+            return Ok(true); // a vote must not depose a healthy leader: see `vote_asked`
         }
         if term > self.core.term {
             self.become_follower_in(term, now, out);
@@ -324,7 +322,7 @@ impl Raft {
             return Ok(true);
         }
         if let Message::Snapshot { .. } = message {
-            return Err(format!("term {term} is over: {} has begun", self.core.term));
+            return Err(format!("term {term} is stale, the current term is {}", self.core.term));
         }
         if message.is_from_leader() {
             let (term, index) = (self.core.term, 0);
@@ -349,20 +347,20 @@ impl Raft {
             }
         }
         for link in self.core.links.silent(now) {
-            self.refuse(link, "it did not say whose it is".to_owned(), now, out);
+            self.refuse(link, "the handshake timed out".to_owned(), now, out);
         }
         self.review_admission(now, out);
         self.core.redial(now, out);
     }
 
-    /// Takes part in nothing more: after a failed write nobody knows what is on the disk.
+    /// Stops all activity, because the content of the disk is unknown after a failed write.
     fn disk_failed(&mut self, out: &mut Vec<Output>) {
         self.role = Role::Silent;
         self.core.links.end(out);
         self.core.service.fail(out);
     }
 
-    fn hear(&mut self, now: Time, input: Input, out: &mut Vec<Output>) {
+    fn dispatch(&mut self, now: Time, input: Input, out: &mut Vec<Output>) {
         match input {
             Input::TimerExpired => self.expired(now, out),
             Input::Proposed(proposals) => self.propose(proposals, out),
@@ -402,8 +400,8 @@ impl Raft {
             Input::SnapshotRefused { link, reason } => {
                 self.snapshot_refused(link, reason, now, out);
             }
-            // Raft never asks for these. The state holds only what is committed, so it never goes
-            // back; and followers are served from memory, or with the state.
+            // Raft never requests these. The state holds only committed entries and is never rolled
+            // back, and followers are served from memory or by snapshot.
             Input::ResetDone { .. } | Input::ResetFailed { .. } | Input::LogRead { .. } => {}
         }
     }
@@ -418,7 +416,7 @@ impl Machine for Raft {
             return replication::decline(input, out);
         }
         self.core.links.history = self.core.history();
-        self.hear(now, input, out);
+        self.dispatch(now, input, out);
         self.settle_candidate(now, out);
         self.settle_leader(now, out);
         self.settle_follower(out);

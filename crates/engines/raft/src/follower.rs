@@ -1,9 +1,9 @@
-//! A follower: writes what its leader sends, and acknowledges what is durable.
+//! A follower: appends the leader's entries and acknowledges them once they are durable.
 //!
-//! Invariants: an entry is acknowledged only when the entry, all before it and the term are
-//! durable, and only if it is known to be the leader's; what is committed is never replaced. A
-//! member that does not vote follows in the same way (`non_voter`). Source: dissertation, sections
-//! 3.5 and 3.8.
+//! Invariants: an entry is acknowledged only if it is known to be the leader's, and only when the
+//! entry, all earlier entries and the term are durable. Committed entries are never replaced.
+//! Non-voters follow in the same way (`non_voter`).
+//! Source: dissertation, sections 3.5 and 3.8.
 
 use crate::core::Core;
 use crate::engine::{Raft, Role};
@@ -14,15 +14,16 @@ use broadcast::{LinkId, Output};
 use replication::emit;
 use trace::Ensemble as Event;
 
-/// What a follower knows. It forgets all of it when the leader or its connection is gone.
+/// A follower's replication state, which is reset when the leader or its connection is lost.
 #[derive(Clone, Debug, Default, Hash)]
 pub(crate) struct Follower {
-    /// The last index that was acknowledged on that connection.
+    /// The last index acknowledged on the leader's connection.
     acknowledged: u64,
-    /// Whether an `Append` came that is not fully acknowledged. One that brought nothing new is
-    /// answered as well: the leader may wait for the answer to a probe.
+    /// Whether an `Append` is not fully acknowledged yet. Even one without new entries gets a
+    /// response, because the leader may be waiting on a probe.
     owes: bool,
-    /// Whether entries of this leader were ignored while an earlier leader's state was installed.
+    /// Whether entries of this leader were ignored while an earlier leader's snapshot was
+    /// installed.
     has_ignored_entries: bool,
 }
 
@@ -34,7 +35,7 @@ pub(crate) struct Append {
     pub(crate) entries: Vec<Entry>,
 }
 
-/// Why a connection must be closed, in words for the trace.
+/// The reason for closing a connection, for the trace.
 pub(crate) type Bad = String;
 
 impl Follower {
@@ -45,11 +46,11 @@ impl Follower {
 }
 
 impl Raft {
-    /// A message came that only the leader of this term sends: follows its sender.
+    /// Follows the sender of a message that only this term's leader sends.
     ///
     /// # Errors
-    /// If another member is known to lead this term, which a correct one never claims.
-    pub(crate) fn hear_leader(
+    /// If another member is known to lead this term, which is a protocol violation.
+    pub(crate) fn leader_contacted(
         &mut self,
         from: NodeId,
         link: LinkId,
@@ -60,7 +61,7 @@ impl Raft {
         match (&self.role, self.core.service.leader()) {
             (Role::Follower(_), Some((leader, _))) if leader != from => {
                 return Err(format!(
-                    "{} leads term {term}, {} says that it does",
+                    "member {} leads term {term}, but member {} claims to",
                     leader.0, from.0
                 ));
             }
@@ -71,27 +72,30 @@ impl Raft {
                 self.begin_following(from, link, out);
             }
             (Role::Leader(_), _) => {
-                return Err(format!("this member leads term {term}, {} says that it does", from.0));
+                return Err(format!(
+                    "this member leads term {term}, but member {} claims to",
+                    from.0
+                ));
             }
             (Role::Silent, _) => {}
         }
-        (self.core.heard, self.core.search) = (Some(now), None);
+        (self.core.last_contact, self.core.search) = (Some(now), None);
         self.core.reset_election(now);
         Ok(())
     }
 
-    /// This leader brings the member up to date from now on.
+    /// Starts to follow a leader, or the same leader on a new connection.
     fn begin_following(&mut self, leader: NodeId, link: LinkId, out: &mut Vec<Output>) {
         self.role = Role::Follower(Follower::default());
         self.core.service.follow(leader, link, out);
-        self.tell_last_committed(link, out);
+        self.send_last_committed(link, out);
         emit(Event::EpochPromised { leader, epoch: self.core.term.cast_signed() }, out);
     }
 
-    /// Takes entries from the leader, or answers from where it must send them.
+    /// Appends the leader's entries, or rejects them with a hint where the logs may match.
     ///
     /// # Errors
-    /// If no correct leader could send them.
+    /// If no correct leader could have sent them.
     pub(crate) fn append(
         &mut self,
         link: LinkId,
@@ -102,11 +106,11 @@ impl Raft {
         let core = &mut self.core;
         if core.fetching.is_active() {
             follower.has_ignored_entries |= !append.entries.is_empty();
-            return Ok(()); // nothing is logged behind a state that is to come
+            return Ok(()); // nothing is appended while a snapshot is incoming
         }
-        // The leader takes it that nothing is lost on a connection, and would not send them again.
+        // The leader assumes a lossless connection and would not retransmit them.
         if follower.has_ignored_entries {
-            return Err("its entries came while an earlier leader's state was installed".to_owned());
+            return Err("entries were ignored during an earlier leader's snapshot".to_owned());
         }
         let Append { prev_index, prev_term, commit, entries } = append;
         core.service.note_commit(commit);
@@ -127,15 +131,15 @@ impl Raft {
         for (index, entry) in (prev_index + 1..).zip(entries) {
             take(core, index, entry, out)?;
         }
-        // What is committed is in the log of every later leader, so it is equal there.
+        // Committed entries are in every later leader's log, so they match.
         core.matched = core.matched.max(end).max(core.log.committed());
         follower.owes = true;
         self.commit_upto(commit, out);
         Ok(())
     }
 
-    /// The leader has committed up to this index. That counts as far as this log is known to be the
-    /// leader's: behind that it may hold other entries.
+    /// Commits up to the leader's commit index, but only as far as this log is known to match the
+    /// leader's.
     pub(crate) fn commit_upto(&mut self, commit: u64, out: &mut Vec<Output>) {
         let Role::Follower(_) = &self.role else { return };
         let upto = commit.min(self.core.matched);
@@ -162,8 +166,8 @@ impl Raft {
         core.service.heartbeat(beat, out);
     }
 
-    /// Acknowledges what has become durable, and lets the service begin once it has applied all
-    /// that was committed when this member joined, and an entry of the leader's own term.
+    /// Acknowledges newly durable entries. Lets the service serve once it has applied everything
+    /// that was committed when this member joined, including an entry of the leader's term.
     pub(crate) fn settle_follower(&mut self, out: &mut Vec<Output>) {
         let Role::Follower(follower) = &mut self.role else { return };
         let core = &mut self.core;
@@ -183,29 +187,31 @@ impl Raft {
             return;
         }
         let position = (core.log.committed(), core.log.committed_at());
-        let is_whole = core.service.catch_up::<Message>(position, &mut core.links, core.hard, out);
-        // Operators take a member that serves for one that votes. Older leaders readmit nobody.
+        let is_caught_up =
+            core.service.catch_up::<Message>(position, &mut core.links, core.hard, out);
+        // Operators assume that a serving member votes. Leaders of older releases never readmit.
         let is_admitted = core.votes || core.links.peer_votes(link).is_none();
-        if is_whole && is_admitted && core.log.term(position.0) == Some(core.term) {
+        if is_caught_up && is_admitted && core.log.term(position.0) == Some(core.term) {
             core.service.become_replica(core.term, out);
         }
     }
 
-    /// The leader's connection is gone. Without leases this member need not hold to it any more.
+    /// Handles the loss of the leader's connection. Without leases this member may elect another
+    /// leader immediately.
     pub(crate) fn leader_lost(&mut self, reason: String, now: Time, out: &mut Vec<Output>) {
         let Some((leader, _)) = self.core.service.leader() else { return };
         self.role = Role::Follower(Follower::default());
         self.core.service.report_leader_lost(reason, out);
         self.core.service.reset(out);
         if self.core.config.lease.is_none() {
-            self.core.heard = None;
+            self.core.last_contact = None;
             self.core.hasten_election(leader, now);
         }
     }
 }
 
-/// Takes one entry from the leader. One that is there already stays; a different one is cut, with
-/// all behind it.
+/// Appends one entry from the leader. An identical entry is kept; a conflicting one is truncated
+/// with all later entries.
 fn take(core: &mut Core, index: u64, entry: Entry, out: &mut Vec<Output>) -> Result<(), Bad> {
     if index <= core.log.committed() {
         let differs = core.log.contradicts(index, entry.term);
@@ -219,18 +225,18 @@ fn take(core: &mut Core, index: u64, entry: Entry, out: &mut Vec<Output>) -> Res
     let (term, at) = (core.log.last_term(), core.log.last_at());
     let follows = match entry.payload {
         Payload::Item(_) => entry.at > at,
-        Payload::Items(_) => false, // no leader writes them, and released members could not read them
+        Payload::Items(_) => false, // never written, as older releases cannot read them
         Payload::NoOp | Payload::Configuration(_) => entry.at == at,
     };
     if !follows || entry.term < term || entry.term > core.term {
         let (now, next) = (entry.term, entry.at);
-        return Err(format!("entry {index} of term {now} at {next} cannot be behind {at}"));
+        return Err(format!("entry {index} of term {now} at {next} cannot follow {at}"));
     }
     core.log.append(entry, &mut core.journal, out);
     Ok(())
 }
 
-/// The leader has another entry where this member has committed one. Stops this member.
+/// Stops this member, because it has committed an entry that differs from the leader's.
 pub(crate) fn diverged(core: &mut Core, index: u64, out: &mut Vec<Output>) -> Bad {
     core.service.suspend(out);
     replication::diverged(index, core.log.committed_at(), out)

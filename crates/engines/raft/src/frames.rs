@@ -1,7 +1,6 @@
-//! The messages between members as bytes.
+//! The wire encoding of [`Message`].
 //!
-//! [`replication::frames`] says how a frame looks. Items are slices of it. What each [`Message`] means
-//! stands at its declaration.
+//! [`replication::frames`] describes the framing. Decoded items are slices of their frame.
 
 mod message;
 
@@ -95,8 +94,8 @@ impl Message {
     }
 }
 
-/// Appends an append of these entries: `words` are the term, the index and the term before, and
-/// the commit index.
+/// Encodes an `Append` of these entries. `words` are the term, the previous index, the previous
+/// term and the commit index.
 pub(crate) fn put_append<'e>(
     out: &mut Vec<u8>,
     words: [u64; 4],
@@ -120,7 +119,7 @@ pub(crate) fn put_append<'e>(
     }
 }
 
-/// What frames say, for people.
+/// A human-readable description of the messages in these frames.
 #[must_use]
 pub fn show(bytes: &Bytes) -> String {
     let show = |message: Message| {
@@ -128,12 +127,12 @@ pub fn show(bytes: &Bytes) -> String {
             return format!("{message:?}; ");
         };
         let count = entries.len();
-        format!("Append {term}: {count} behind {prev_index}/{prev_term}, commit {commit}; ")
+        format!("Append {term}: {count} after {prev_index}/{prev_term}, commit {commit}; ")
     };
     Message::decode_all(bytes).into_iter().map(show).collect()
 }
 
-/// What a frame says of the disk of its sender: it must be so by then.
+/// A claim about the sender's disk, which must be true when the frame is sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Promise {
     /// A vote in this term is durable.
@@ -142,7 +141,7 @@ pub enum Promise {
     Log(u64),
 }
 
-/// The promises in these frames. Tests compare them with the sender's disk when the frames leave.
+/// The promises in these frames. Tests check them against the sender's disk at the time of sending.
 #[must_use]
 #[allow(clippy::wildcard_enum_match_arm)] // no other message depends on the disk
 pub fn promises(bytes: &Bytes) -> Vec<Promise> {
@@ -165,7 +164,7 @@ fn read(frame: &Bytes, body: &mut &[u8]) -> Result<Message, &'static str> {
     let kind = byte(body)?;
     Ok(match kind {
         Greeting::HELLO => {
-            *body = body.strip_prefix(&MAGIC).ok_or("it does not begin as Raft's peers do")?;
+            *body = body.strip_prefix(&MAGIC).ok_or("the peer is not a Raft member")?;
             let (greeting, [to]) = (Greeting::read(body)?, words(body)?);
             Message::Greeting(greeting, Some(NodeId(to)))
         }
@@ -228,7 +227,7 @@ fn read(frame: &Bytes, body: &mut &[u8]) -> Result<Message, &'static str> {
             let [term] = words(body)?;
             Message::Touch { term, letter: rest(frame, body) }
         }
-        _ => return Err("it is of no kind that there is"),
+        _ => return Err("unknown message kind"),
     })
 }
 
@@ -239,7 +238,7 @@ fn entries(frame: &Bytes, body: &mut &[u8]) -> Result<Vec<Entry>, &'static str> 
         let kind = byte(body)?;
         let item = bytes(body)?;
         if entries.is_empty() {
-            // Most often all are as long as the first one.
+            // Entries usually have the same size as the first one.
             let size = ENTRY_OVERHEAD + item.len();
             entries.reserve(1 + (body.len() / size).min(ENTRIES_AT_ONCE));
         }
@@ -251,14 +250,14 @@ fn entries(frame: &Bytes, body: &mut &[u8]) -> Result<Vec<Entry>, &'static str> 
 }
 
 fn configuration(bytes: &[u8]) -> Result<Configuration, &'static str> {
-    Configuration::decode(bytes).map_err(|_| "it names no good configuration")
+    Configuration::decode(bytes).map_err(|_| "its configuration is invalid")
 }
 
-/// The version of all that is here.
+/// The protocol version.
 pub(crate) const VERSION: u16 = 1;
-/// What an append takes beside its first item, in bytes.
+/// The bytes of an `Append` besides its first item.
 pub(crate) const APPEND_OVERHEAD: usize = 1 + 4 * 8 + 2 * 8 + 1 + 4;
-/// Entries for which a decoder takes memory before it has seen them.
+/// The maximum number of entries for which the decoder preallocates.
 const ENTRIES_AT_ONCE: usize = 1024;
 
 /// The first bytes of a `Hello`, which identify the engine.

@@ -1,11 +1,11 @@
-//! A leader: orders what its service proposes, replicates and commits it, and steps down when it
-//! hears no quorum.
+//! A leader: appends, replicates and commits its service's proposals, and steps down when it loses
+//! contact with a quorum.
 //!
-//! Invariants: an entry is committed when a quorum has it on its disks and it, or one behind it, is
-//! of this leader's term. The leader counts for that quorum like every other member, with what is
-//! durable on its own disk. Its service becomes primary once the whole log is committed and
-//! delivered, which includes an entry of the term. Sources: dissertation, sections 3.6, 6.4, 3.10,
-//! chapter 4.
+//! Invariants: an entry is committed when it is durable on a quorum and it, or a later such entry,
+//! is of the leader's term. The leader counts towards that quorum only with what is durable on its
+//! own disk. Its service becomes primary once the whole log, including an entry of the term, is
+//! committed and delivered.
+//! Sources: dissertation, sections 3.6, 6.4, 3.10, chapter 4.
 
 mod membership;
 mod readmission;
@@ -25,10 +25,10 @@ use bytes::Bytes;
 use std::collections::BTreeMap;
 use trace::Ensemble as Event;
 
-/// What a leader knows. A new leadership begins with none of it.
+/// The state of one leadership.
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct Leader {
-    /// All other members, learners and those that are being removed included.
+    /// All other members, including learners and members that are being removed.
     pub(crate) peers: BTreeMap<NodeId, Progress>,
     /// The index of the leader's own first entry. Only when that is committed does the leader know
     /// what earlier leaders have committed.
@@ -37,8 +37,8 @@ pub(crate) struct Leader {
     transfer: LeadershipTransfer,
     /// The members that voted for this leader, for the trace.
     supporters: Vec<NodeId>,
-    /// Whether a transfer has failed, and the connections must end: see [`Raft::part_if_must`].
-    must_part: bool,
+    /// Whether a leadership transfer has failed: see [`Raft::disconnect_after_failed_transfer`].
+    must_disconnect: bool,
     /// The entry whose configuration `peers` follows, and whether that entry was committed by then.
     members: (u64, bool),
     /// Whether some member's admission may have changed, or a readmission is in progress.
@@ -48,10 +48,10 @@ pub(crate) struct Leader {
 impl Raft {
     pub(crate) fn become_leader(&mut self, now: Time, out: &mut Vec<Output>) {
         let supporters = self.supporters();
-        self.tell_decided(&supporters, now, out);
+        self.report_elected(&supporters, now, out);
         let core = &mut self.core;
-        assert!(core.is_hard_durable(), "nobody leads a term that it could forget");
-        (core.heard, core.search) = (None, None);
+        assert!(core.is_hard_durable(), "a leader's term is durable");
+        (core.last_contact, core.search) = (None, None);
         core.timers.clear(Timer::Election);
         core.timers.set(Timer::Heartbeat, now + core.config.limits.heartbeat);
         let last = core.log.last_index();
@@ -69,7 +69,7 @@ impl Raft {
             reads: Reads::default(),
             transfer: LeadershipTransfer::default(),
             supporters,
-            must_part: false,
+            must_disconnect: false,
             members,
             reviews_votes: true,
         };
@@ -77,7 +77,7 @@ impl Raft {
         self.settle_leader(now, out);
     }
 
-    fn tell_decided(&self, supporters: &[NodeId], now: Time, out: &mut Vec<Output>) {
+    fn report_elected(&self, supporters: &[NodeId], now: Time, out: &mut Vec<Output>) {
         let Role::Candidate(candidate) = &self.role else { return };
         let (core, me) = (&self.core, self.core.me());
         let configuration = core.configuration();
@@ -138,13 +138,13 @@ impl Raft {
         None
     }
 
-    /// Does all that has become possible with the last input: entries are committed, delivered and
-    /// sent, reads are answered, changes of the members and of the leadership go on.
+    /// Performs all work that the last input made possible: commits, delivers and replicates
+    /// entries, answers reads, and advances reconfiguration and leadership transfer.
     pub(crate) fn settle_leader(&mut self, now: Time, out: &mut Vec<Output>) {
         if !matches!(self.role, Role::Leader(_)) {
             return;
         }
-        self.part_if_must(now, out);
+        self.disconnect_after_failed_transfer(now, out);
         self.commit(out);
         self.settle_membership(now, out);
         let Role::Leader(leader) = &mut self.role else { return };
@@ -158,11 +158,11 @@ impl Raft {
         self.settle_removal(now, out);
     }
 
-    /// Commits what a quorum has on its disks, if that is an entry of this term.
+    /// Commits the last entry that is durable on a quorum, if it is of this term.
     ///
-    /// An entry of an earlier term can be on a majority of the disks and still be replaced by a
-    /// later leader (dissertation, section 3.6.2). It is safe once an entry of this term is
-    /// committed behind it.
+    /// An entry of an earlier term can be on a majority of disks and still be replaced by a later
+    /// leader (dissertation, section 3.6.2). It is safe once a later entry of this term is
+    /// committed.
     fn commit(&mut self, out: &mut Vec<Output>) {
         let Role::Leader(leader) = &mut self.role else { return };
         let core = &mut self.core;
@@ -177,36 +177,38 @@ impl Raft {
         if reached > core.log.committed() && core.log.term(reached) == Some(core.term) {
             core.log.commit(reached);
             core.log.retention.needed_behind =
-                leader.peers.values().filter_map(Progress::needs_behind).min();
+                leader.peers.values().filter_map(Progress::needs_after).min();
             core.log.deliver(&core.journal, out);
         }
     }
 
-    /// Sends the next heartbeat; or steps down, if no quorum was heard for an election timeout.
+    /// Sends the next heartbeat, or steps down if no quorum has responded for an election timeout.
     pub(crate) fn heartbeat_due(&mut self, now: Time, out: &mut Vec<Output>) {
         let Role::Leader(leader) = &mut self.role else { return };
         let core = &mut self.core;
         let limits = core.config.limits;
         for progress in leader.peers.values_mut() {
-            progress.is_silent = now.since(progress.heard) >= limits.election_timeout;
+            progress.is_silent = now.since(progress.last_contact) >= limits.election_timeout;
             if let Readmission::Sent(index) = progress.readmission {
                 (progress.readmission, leader.reviews_votes) = (Readmission::Awaits(index), true);
             }
         }
-        let heard = leader.reached(core, now.0, |progress| progress.heard.0);
-        if core.config.holds_to_leader() && now.since(Time(heard)) >= limits.election_timeout {
+        let last_contact = leader.reached(core, now.0, |progress| progress.last_contact.0);
+        if core.config.is_bound_to_leader()
+            && now.since(Time(last_contact)) >= limits.election_timeout
+        {
             let ms = limits.election_timeout.as_millis();
-            return self.step_down(format!("no quorum was heard for {ms} ms"), now, out);
+            return self.step_down(format!("no response from a quorum for {ms} ms"), now, out);
         }
         core.timers.set(Timer::Heartbeat, now + limits.heartbeat);
         leader.begin_round(core, true, now, out);
         self.follow_files(out);
     }
 
-    /// A follower has answered an `Append`.
+    /// Handles a follower's response to an `Append`.
     ///
     /// # Errors
-    /// If it acknowledges more than the log holds.
+    /// If the follower acknowledges an index beyond the log.
     pub(crate) fn append_answered(
         &mut self,
         from: NodeId,
@@ -218,19 +220,22 @@ impl Raft {
         let Role::Leader(leader) = &mut self.role else { return Ok(()) };
         let log = &self.core.log;
         let Some(progress) = leader.peers.get_mut(&from) else { return Ok(()) };
-        progress.heard = now;
+        progress.last_contact = now;
         if index > log.last_index() {
-            return Err(format!("it acknowledges {index}, the log ends at {}", log.last_index()));
+            return Err(format!(
+                "the follower acknowledged index {index}, but the log ends at {}",
+                log.last_index()
+            ));
         }
         match hint {
             None => {
                 let before = progress.state;
                 progress.accepted(index, log.base().0);
-                replication::tell_of(from, progress, before, log, out);
+                replication::report_sync(from, progress, before, log, out);
             }
             Some((hint, term)) => {
-                // If the logs differ before what is in memory, probing goes on from there, finds
-                // that the entries are compacted away, and sends the state.
+                // If the logs diverge before the entries in memory, probing continues there, finds
+                // the entries compacted away, and sends a snapshot.
                 let agreed = log.find_conflict(hint, term).map(|(index, _)| index);
                 let compacted = || hint.min(log.base().0.saturating_sub(1));
                 progress.rejected(index, agreed.unwrap_or_else(compacted));
@@ -239,18 +244,17 @@ impl Raft {
         Ok(())
     }
 
-    /// A follower has answered a heartbeat.
+    /// Handles a follower's response to a heartbeat.
     pub(crate) fn heartbeat_answered(&mut self, from: NodeId, round: u64, now: Time) {
         let Role::Leader(leader) = &mut self.role else { return };
         if let Some(progress) = leader.peers.get_mut(&from) {
-            progress.heard = now;
+            progress.last_contact = now;
             progress.answered(round);
         }
     }
 
-    /// A message from a replica's service came. It waits until this member's service is primary.
-    /// While the leadership is handed over it is dropped: its sender learns that from the new term,
-    /// or from the loss of its connection.
+    /// Handles a request from a replica's service. During a leadership transfer the request is
+    /// dropped, and the sender detects that by the new term or the loss of its connection.
     pub(crate) fn forwarded(
         &mut self,
         node: NodeId,
@@ -264,9 +268,8 @@ impl Raft {
         }
     }
 
-    /// Sends a message of this primary's service to a replica's. The commit index goes with it:
-    /// what this service has seen may not have reached the replica yet, and must be delivered there
-    /// first.
+    /// Sends an answer from the primary's service to a replica's. It carries the commit index,
+    /// because the replica must first deliver everything that the primary has seen.
     pub(crate) fn answer(&mut self, to: LinkId, letter: Bytes, out: &mut Vec<Output>) {
         if self.core.service.is_primary() && self.core.links.is_ready(to) {
             let (term, behind) = (self.core.term, self.core.log.committed());
@@ -277,7 +280,7 @@ impl Raft {
 }
 
 impl Leader {
-    /// The largest number that a quorum has reached, of the members that count.
+    /// The largest value that a quorum has reached, counting only admitted members.
     #[inline]
     fn reached(&self, core: &Core, own: u64, of: impl Fn(&Progress) -> u64) -> u64 {
         let me = core.me();

@@ -1,47 +1,51 @@
-//! Raft: members keep the same log, which one leader at a time extends.
+//! Raft: a replicated log that one elected leader at a time appends to.
 //!
-//! The way of a write, from the service of the leader to the services of all members:
+//! The path of a write, from the leader's service to the services of all members:
 //!
-//! 1. The service proposes an item. The leader appends it to its log, and sends it to the followers
-//!    while its own disk is still writing.
-//! 2. Each follower writes the item to its disk, and acknowledges it when it is durable.
-//! 3. When a majority has it on their disks, the item is committed: no later leader can be without
-//!    it. The leader delivers it to its service, and tells the followers, which do the same.
+//! 1. The service proposes an item. The leader appends it to its log and sends it to the followers,
+//!    in parallel with its own disk write.
+//! 2. Each follower writes the item to disk and acknowledges it once it is durable.
+//! 3. When the item is durable on a majority, it is committed: every later leader will have it. The
+//!    leader delivers it to its service and notifies the followers, which do the same.
 //!
-//! If the leader is no longer heard, a follower stands for election in a new term. It wins with the
-//! votes of a majority, and these vote only for a member whose log is at least as new as theirs.
+//! If the leader falls silent, a follower stands for election in a new term. It needs the votes of
+//! a majority, and each voter requires the candidate's log to be at least as up to date as its own.
 //!
 //! # How to host it
-//! [`Raft`] does no I/O. The host gives it one [`broadcast::Input`] at a time (bytes came, a record
-//! is durable, time has passed, the service proposes) and then performs every [`broadcast::Output`]
-//! in order (persist, send, deliver, dial). An output that names a record in `after` waits until
-//! that is durable. `examples/replicated_counter.rs` is a host in a hundred lines.
+//! [`Raft`] does no I/O. The host passes it one [`broadcast::Input`] at a time (bytes received, a
+//! record is durable, a timer expired, the service proposes) and then performs every
+//! [`broadcast::Output`] in order (persist, send, deliver, dial). An output that names a record in
+//! `after` waits until that record is durable. `examples/replicated_counter.rs` is a complete host.
 //!
-//! - **Journal.** Persist every [`broadcast::Record`] in order, and say up to where all is durable.
-//!   The records are slots of the log, cuts, bases (where the log begins) and the registers
-//!   [`TERM`], [`VOTE`], [`VOTE_TERM`] and [`HISTORY`]. At the next start, give all that is durable
-//!   back as [`Durable`].
-//! - **Connections.** Listen and dial as told, on the one channel [`PEERS`]. A connection keeps the
-//!   order and loses nothing until it breaks. The engine itself closes those of other clusters, and
-//!   those on which it cannot read what comes.
-//! - **Time.** Give `TimerExpired` at the engine's deadline, and an [`Rng`](base::Rng) with a seed
-//!   of its own.
-//! - **Service.** Apply what is delivered, in order. Propose only while the last view was
-//!   `Primary`, and name the zxid after the last one with each item: with Raft these are 1, 2, 3
-//!   and so on, and the engine's own entries take none. Store the state when you like and say
-//!   `Checkpointed`, so that the log on the disk can be shortened. A member that is far behind is
-//!   sent the state itself.
+//! - **Journal.** Persist every [`broadcast::Record`] in order, and report how far the journal is
+//!   durable. The records are log slots, truncations, bases (where the log starts) and the
+//!   registers [`TERM`], [`VOTE`], [`VOTE_TERM`] and [`HISTORY`]. At the next start, pass all
+//!   durable records back as [`Durable`].
+//! - **Connections.** Listen and dial as requested, on the channel [`PEERS`]. A connection must be
+//!   ordered and lossless until it breaks. The engine closes connections from other clusters and
+//!   connections with malformed data.
+//! - **Time.** Send `TimerExpired` at the engine's deadline. Give each member an [`Rng`](base::Rng)
+//!   with its own seed.
+//! - **Service.** Apply delivered items in order. Propose only while the last view is `Primary`,
+//!   and give each item the next zxid. With Raft these are 1, 2, 3 and so on; the engine's own
+//!   entries use none. Checkpoint the state at any time and send `Checkpointed`, so that the log on
+//!   disk can be compacted. A member that lags too far receives a snapshot.
 //! - **Members** change by an item that [`Config::names`] recognises; see [`Configuration`].
 //!
-//! # What is guaranteed
-//! - There is at most one leader in a term.
+//! # Guarantees
+//! - There is at most one leader per term.
 //! - All services get the same items in the same order.
-//! - What was delivered anywhere is not lost as long as the disks of a majority are not.
-//! - A linearizable read sees everything that was delivered anywhere before it was asked for.
-//! - No message claims what is not durable yet.
+//! - An item that was delivered anywhere survives as long as the disks of a majority do.
+//! - A linearizable read sees every item that was delivered anywhere before the read was requested.
+//!
+//! # Invariants
+//! - A member never leads a term, sends a vote or acknowledges an entry before that term, vote or
+//!   entry is durable.
+//! - Committed entries are never truncated.
+//! - In a joint configuration every decision needs a majority of both the old and the new voters.
 //!
 //! Source: Ongaro, "Consensus: bridging theory and practice", 2014 ("dissertation" in this crate).
-//! `docs/protocols/raft.md` lists the messages and where this crate decides for itself.
+//! `docs/protocols/raft.md` lists the messages and this implementation's design choices.
 
 mod admission;
 mod candidate;

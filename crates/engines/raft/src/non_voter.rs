@@ -1,8 +1,8 @@
-//! Members that may not stand for election: learners, members that were removed or are still to be
+//! Members that may not stand for election: learners, removed members, members that are still to be
 //! added, and members that have lost their disk.
 //!
-//! They follow like any other. When a candidate asks them, they vote, for it may know of a later
-//! configuration in which their vote counts. The vote of a lost member counts only after the leader
+//! They follow like any other member. They also grant votes, because the candidate may know a later
+//! configuration in which they are voters. The vote of a lost member counts only after the leader
 //! has readmitted it (`leader::readmission`).
 
 use crate::candidate::Campaign;
@@ -26,22 +26,22 @@ impl Raft {
         votes && self.core.votes && !self.core.fetching.is_active()
     }
 
-    /// No leader was heard, or no election was won, within the election timeout.
+    /// Handles an election timeout: the leader was silent, or the campaign did not succeed.
     pub(crate) fn election_due(&mut self, now: Time, out: &mut Vec<Output>) {
         match &mut self.role {
             Role::Leader(_) | Role::Silent => return,
             Role::Follower(follower) => {
                 *follower = Follower::default();
-                self.core.service.report_leader_lost("it says nothing".to_owned(), out);
+                self.core.service.report_leader_lost("the leader timed out".to_owned(), out);
             }
             Role::Candidate(_) => {}
         }
-        self.search_goes_on(now, out);
+        self.continue_search(now, out);
         if self.may_campaign() {
             let pre = self.core.config.pre_vote;
             return self.campaign(if pre { Campaign::Pre } else { Campaign::Real }, now, out);
         }
-        self.core.heard = None;
+        self.core.last_contact = None;
         self.core.service.reset(out);
         self.core.reset_election(now);
     }

@@ -1,93 +1,92 @@
-//! What a leader knows of one follower's log, and how it serves that follower.
+//! A leader's view of one follower's log, and the replication state of that follower.
 //!
 //! ```text
-//!               durable there | on its way  | still to be sent
+//!               durable there | in flight   | still to be sent
 //! leader's log   1  2  3  4  5 | 6  7  8  9 | 10  11  12
 //!                            ^matched         ^next    ^last
 //! ```
-//! Invariant: matched < next. The follower is served in one of three ways:
+//! Invariant: matched < next. There are three replication states:
 //!
 //! ```text
-//! way        what the leader sends             until                            then
-//! Probe      one Append, and waits             an Append fits                   Replicate
-//! Replicate  Appends ahead of their answers    an Append does not fit           Probe
-//! Snapshot   its state, and nothing behind it  the state is installed           Replicate
-//! each                                         the connection breaks            Probe
-//! each but Snapshot                            what is next is compacted away   Snapshot
+//! state      what the leader sends             until                            then
+//! Probe      one Append, and waits             an Append matches                Replicate
+//! Replicate  pipelined Appends                 an Append is rejected            Probe
+//! Snapshot   a snapshot, and nothing after it  the snapshot is installed        Replicate
+//! any                                          the connection breaks            Probe
+//! any but  Snapshot                            the next entry is compacted      Snapshot
 //! ```
-//! Replication can send ahead because nothing is lost or overtaken while a connection lasts.
+//! Pipelining is safe because a connection is ordered and lossless while it lasts.
 
 use base::Time;
 use replication::Window;
 
-/// How a leader serves a follower.
+/// The replication state of a follower.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Replication {
-    /// The leader looks for the last entry that both logs share. So it is after an election, and
-    /// after every new connection.
+    /// The leader searches for the last entry that both logs share. This is the initial state after
+    /// an election and on every new connection.
     Probe {
-        /// Whether an `Append` is on its way, whose answer is waited for.
+        /// Whether the leader waits for the response to an `Append`.
         paused: bool,
     },
     /// The leader sends entries as soon as they are in its log, up to the limits of the window.
     Replicate,
-    /// The leader has sent its state up to this index, because the follower's next entry is
-    /// compacted away; the follower has not installed it yet.
+    /// The leader has sent a snapshot up to this index, because the follower's next entry is
+    /// compacted away. The follower has not installed it yet.
     Snapshot(u64),
 }
 
-/// What a leader knows of one follower. It begins anew with each leadership.
+/// A leader's record of one follower. Each leadership starts with a new one.
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct Progress {
-    /// The follower's log is the leader's up to here, and durable: what counts for a quorum. It
-    /// goes back to 0 with a new connection only, since the follower may have lost its disk in
-    /// between.
+    /// The follower's log matches and is durable up to this index, which counts towards the quorum.
+    /// Only a new connection resets it to 0, because the follower may have lost its disk.
     pub(crate) matched: u64,
     /// The first entry of the next `Append`.
     pub(crate) next: u64,
     pub(crate) state: Replication,
-    /// The `Append`s that are not answered.
+    /// The unacknowledged `Append`s.
     window: Window,
-    /// How many `Append`s were sent since the probe began. Only the first holds entries: later ones
-    /// repeat the question, and the entries are perhaps on their way still.
+    /// The number of `Append`s sent since the probe began. Only the first carries entries, which
+    /// may still be in flight when the probe is repeated.
     probes: u32,
-    /// The last index and the bytes of the entries in that first one, so that they are not sent
-    /// again if it fitted.
+    /// The last index and the size of the entries in the first probe, so that they are not
+    /// retransmitted if it matched.
     probed: Option<(u64, usize)>,
     /// The end of the leader's log when replication began: the trace reports that the follower has
     /// joined when `matched` gets there.
     joins_at: Option<u64>,
-    /// Whether it was sent a state, and has not caught up since.
-    pub(crate) takes_state: bool,
-    /// The commit index that the follower was last told. It can be told the next one without an
-    /// `Append`.
-    pub(crate) told: u64,
-    /// The last round of heartbeats that it answered: it confirms reads, and the lease.
+    /// Whether the follower was sent a snapshot and has not caught up since.
+    pub(crate) is_restoring: bool,
+    /// The last commit index sent to the follower. A later one can be sent without an `Append`.
+    pub(crate) commit_sent: u64,
+    /// The last heartbeat round that the follower acknowledged, which confirms reads and the lease.
     pub(crate) round: u64,
-    /// When the follower last answered anything. A leader that was not heard by a quorum for an
-    /// election timeout steps down.
-    pub(crate) heard: Time,
+    /// When the follower last responded. A leader without responses from a quorum for an election
+    /// timeout steps down.
+    pub(crate) last_contact: Time,
     /// Whether it has been silent for an election timeout, as of the last heartbeat.
     pub(crate) is_silent: bool,
-    /// Whether it has its vote: a member that has lost its disk has not.
+    /// Whether the follower may vote; false after it has lost its disk.
     pub(crate) votes: bool,
-    /// How far the readmission of such a member has come on the current connection.
+    /// The progress of a lost member's readmission on the current connection.
     pub(crate) readmission: Readmission,
 }
 
-/// The steps by which a leader gives a lost member its vote back.
+/// The steps by which a leader restores a lost member's vote.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Readmission {
     NotBegun,
     /// This entry must be committed, and durable at the member.
     Awaits(u64),
-    /// The member was told. It ignores that between two leaders, so each heartbeat repeats it.
+    /// The note was sent. A member without a current leader ignores it, so each heartbeat repeats
+    /// it.
     Sent(u64),
 }
 
 impl Progress {
-    /// What a new leader knows of a follower: nothing. It guesses that the follower has all of the
-    /// log, and counts it as heard, so that it has an election timeout to answer.
+    /// The initial progress. The leader assumes that the follower has the whole log, and gives it
+    /// an election timeout to respond.
     pub(crate) fn new(last_index: u64, now: Time) -> Progress {
         Progress {
             matched: 0,
@@ -97,27 +96,26 @@ impl Progress {
             probes: 0,
             probed: None,
             joins_at: None,
-            takes_state: false,
-            told: 0,
+            is_restoring: false,
+            commit_sent: 0,
             round: 0,
-            heard: now,
+            last_contact: now,
             is_silent: false,
             votes: true,
             readmission: Readmission::NotBegun,
         }
     }
 
-    /// The follower is connected anew. It may have lost its disk meanwhile, so it is asked from the
-    /// beginning what it has.
+    /// The follower has reconnected. It may have lost its disk, so probing starts over.
     pub(crate) fn reconnected(&mut self, last_index: u64) {
         (self.matched, self.readmission) = (0, Readmission::NotBegun);
-        (self.told, self.takes_state) = (0, false);
+        (self.commit_sent, self.is_restoring) = (0, false);
         self.probe_from(last_index + 1);
     }
 
-    /// The connection is gone, and with it all that was on its way.
+    /// The connection is lost, with everything that was in flight.
     pub(crate) fn disconnected(&mut self) {
-        self.takes_state = false;
+        self.is_restoring = false;
         self.probe_from(self.matched + 1);
     }
 
@@ -138,11 +136,11 @@ impl Progress {
     pub(crate) fn has_joined(&mut self) -> bool {
         let matched = self.matched;
         let has_joined = self.joins_at.take_if(|index| *index <= matched).is_some();
-        self.takes_state &= !has_joined;
+        self.is_restoring &= !has_joined;
         has_joined
     }
 
-    /// Whether the follower answers, has caught up and has its vote.
+    /// Whether the follower is responsive, has caught up and may vote.
     pub(crate) fn is_synced(&self) -> bool {
         self.state == Replication::Replicate
             && self.joins_at.is_none()
@@ -150,18 +148,18 @@ impl Progress {
             && self.votes
     }
 
-    /// Behind which entry the log must stay in memory, while the follower catches up from a state.
-    pub(crate) fn needs_behind(&self) -> Option<u64> {
-        self.takes_state.then(|| self.next - 1)
+    /// The index after which entries must stay in memory while the follower catches up from a
+    /// snapshot.
+    pub(crate) fn needs_after(&self) -> Option<u64> {
+        self.is_restoring.then(|| self.next - 1)
     }
 
-    /// Whether the next `Append` is to hold entries. A probe that is repeated only asks.
+    /// Whether the next `Append` carries entries. A repeated probe does not.
     pub(crate) fn holds_entries(&self) -> bool {
         self.probes == 0
     }
 
-    /// Whether an `Append` may be sent now; `window` holds the largest number of messages and of
-    /// bytes on their way.
+    /// Whether an `Append` may be sent now. `window` limits the messages and bytes in flight.
     pub(crate) fn may_append(&self, last_index: u64, window: (usize, usize)) -> bool {
         match self.state {
             Replication::Probe { paused } => !paused,
@@ -170,7 +168,7 @@ impl Progress {
         }
     }
 
-    /// An `Append` was sent whose last entry is `last`, with so many bytes of entries.
+    /// Records a sent `Append` with its last index and the bytes of its entries.
     pub(crate) fn sent(&mut self, last: u64, bytes: usize) {
         match &mut self.state {
             Replication::Probe { paused } => {
@@ -182,24 +180,26 @@ impl Progress {
                 self.next = last + 1;
                 self.window.sent(last, bytes);
             }
-            Replication::Snapshot(_) => unreachable!("nothing is appended behind a state"),
+            Replication::Snapshot(_) => {
+                unreachable!("nothing is appended during a snapshot transfer")
+            }
         }
     }
 
-    /// The leader's state up to this index was sent.
+    /// Records a sent snapshot up to this index.
     pub(crate) fn sent_snapshot(&mut self, index: u64) {
         self.probe_from(index + 1);
-        (self.state, self.takes_state) = (Replication::Snapshot(index), true);
+        (self.state, self.is_restoring) = (Replication::Snapshot(index), true);
     }
 
-    /// The follower says that its log is the leader's up to `index`, and durable. `base` is the
-    /// last entry that the leader no longer has in memory.
+    /// The follower's log matches and is durable up to `index`. `base` is the last entry that the
+    /// leader no longer has in memory.
     pub(crate) fn accepted(&mut self, index: u64, base: u64) {
         self.matched = self.matched.max(index);
         self.window.answered(index);
         match self.state {
             Replication::Probe { .. } => {
-                // The entries of the first probe fitted, too, if the follower has the one before
+                // The entries of the first probe matched too, if the follower has the entry before
                 // them.
                 let taken = self.probed.filter(|_| index + 1 >= self.next);
                 self.replicate();
@@ -207,8 +207,8 @@ impl Progress {
                     self.sent(last, bytes);
                 }
             }
-            // The state may be installed and yet be too old, if the log was compacted meanwhile:
-            // then replication finds that another one must be sent.
+            // The installed snapshot may already be too old, if the log was compacted in the
+            // meantime. Replication then sends another one.
             Replication::Snapshot(at) if self.matched >= at.min(base) => self.replicate(),
             Replication::Snapshot(_) => {}
             Replication::Replicate => self.next = self.next.max(self.matched + 1),
@@ -220,8 +220,8 @@ impl Progress {
         self.state = Replication::Replicate;
     }
 
-    /// The follower does not have entry `prev`, behind which the `Append` was; the logs can agree
-    /// up to `agreed` at most. An answer to an earlier question is ignored.
+    /// The follower rejected the `Append` after `prev`; the logs match up to `agreed` at most. A
+    /// stale rejection is ignored.
     pub(crate) fn rejected(&mut self, prev: u64, agreed: u64) {
         let is_stale = match self.state {
             Replication::Replicate => prev <= self.matched,
@@ -233,8 +233,8 @@ impl Progress {
         }
     }
 
-    /// The follower answered a heartbeat. So the connection works, and a probe that has no answer
-    /// yet may be repeated.
+    /// The follower responded to a heartbeat, so the connection works and a pending probe may be
+    /// repeated.
     pub(crate) fn answered(&mut self, round: u64) {
         self.round = self.round.max(round);
         if let Replication::Probe { paused } = &mut self.state {
@@ -264,22 +264,22 @@ mod tests {
         progress.sent(10, 0);
         assert!(!progress.may_append(10, WINDOW));
         progress.answered(1);
-        assert!(progress.may_append(10, WINDOW), "a heartbeat's answer lets it try again");
+        assert!(progress.may_append(10, WINDOW), "a heartbeat response allows a retry");
     }
 
     #[test]
-    fn entries_that_came_with_the_probe_are_not_sent_again() {
+    fn entries_in_the_probe_are_not_retransmitted() {
         let mut progress = Progress::new(10, Time::ZERO);
         progress.rejected(10, 5);
         progress.sent(9, 40);
         progress.accepted(4, 0);
-        assert_eq!(progress.next, 5, "that answered an earlier one: whether this fits is open");
+        assert_eq!(progress.next, 5, "the response was to an earlier probe");
         let mut progress = Progress::new(10, Time::ZERO);
         progress.rejected(10, 5);
         progress.sent(9, 40);
         progress.accepted(5, 0);
         assert_eq!((progress.matched, progress.next), (5, 10));
-        assert!(!progress.may_append(10, (1, 100)), "they are on their way to its disk");
+        assert!(!progress.may_append(10, (1, 100)), "the entries are still in flight");
         progress.accepted(9, 0);
         assert!(progress.may_append(10, (1, 100)));
     }
@@ -288,17 +288,17 @@ mod tests {
     fn scenarios_56_57_a_window_fills_and_slides() {
         let mut progress = replicating();
         [6, 7, 8].into_iter().for_each(|last| progress.sent(last, 10));
-        assert!(!progress.may_append(10, WINDOW), "three frames are on their way");
+        assert!(!progress.may_append(10, WINDOW), "three frames are in flight");
         progress.accepted(7, 0);
-        assert!(progress.may_append(10, WINDOW), "an answer frees all up to it");
+        assert!(progress.may_append(10, WINDOW), "an acknowledgement is cumulative");
         progress.sent(9, 95);
-        assert!(!progress.may_append(10, WINDOW), "105 bytes are on their way");
+        assert!(!progress.may_append(10, WINDOW), "105 bytes are in flight");
         progress.accepted(9, 0);
         assert!(progress.may_append(10, WINDOW));
     }
 
     #[test]
-    fn scenario_49_late_answers_move_nothing_back() {
+    fn scenario_49_late_responses_do_not_regress_progress() {
         let mut progress = replicating();
         progress.sent(8, 1);
         progress.accepted(8, 0);
@@ -316,23 +316,27 @@ mod tests {
         progress.sent(8, 1);
         progress.rejected(8, 6);
         assert_eq!(progress.state, Replication::Probe { paused: false });
-        assert_eq!(progress.next, 7, "behind what may agree");
+        assert_eq!(progress.next, 7, "after the last possible match");
         progress.rejected(3, 1);
         assert_eq!(progress.next, 7, "an answer to another probe");
     }
 
     #[test]
-    fn scenario_65_a_state_is_there_when_an_answer_reaches_the_log() {
+    fn scenario_65_a_snapshot_ends_when_an_acknowledgement_reaches_the_log() {
         let mut progress = Progress::new(100, Time::ZERO);
         progress.sent_snapshot(50);
         assert!(!progress.may_append(100, WINDOW), "scenario 63: nothing until it is resolved");
         progress.accepted(30, 40);
-        assert_eq!(progress.state, Replication::Snapshot(50), "what is next is compacted away");
+        assert_eq!(progress.state, Replication::Snapshot(50), "the next entry is compacted away");
         progress.accepted(45, 40);
         assert_eq!((progress.state, progress.next), (Replication::Replicate, 46));
         progress.sent_snapshot(60);
         progress.accepted(60, 80);
-        assert_eq!(progress.state, Replication::Replicate, "it is there, and too old");
+        assert_eq!(
+            progress.state,
+            Replication::Replicate,
+            "the snapshot is installed, but too old"
+        );
         assert_eq!(progress.next, 61, "so another one is due");
         progress.sent_snapshot(90);
         progress.disconnected();

@@ -1,5 +1,4 @@
-//! Tells the trace when a member finds no leader for long, so that an operator sees which voters
-//! are missing.
+//! Reports a long search for a leader in the trace, so that operators see which voters are missing.
 
 use crate::engine::{Raft, Role};
 use base::{NodeId, Time};
@@ -9,7 +8,7 @@ use trace::Ensemble as Event;
 
 impl Raft {
     /// Another election timeout has passed without a leader.
-    pub(crate) fn search_goes_on(&mut self, now: Time, out: &mut Vec<Output>) {
+    pub(crate) fn continue_search(&mut self, now: Time, out: &mut Vec<Output>) {
         let timeout = self.core.config.limits.election_timeout;
         let Some(since_ms) = Search::poll(&mut self.core.search, now, timeout) else { return };
         let configuration = self.core.configuration();

@@ -1,8 +1,8 @@
-//! How a member that is too far behind takes its leader's state in place of its own log.
+//! Receives the leader's snapshot on a member that lags too far.
 //!
-//! [`replication::Fetching`] tracks the transfer.
-//! Meanwhile the member logs nothing and does not stand for election. At each heartbeat interval it
-//! tells its leader that it is alive. Source: dissertation, chapter 5.
+//! [`replication::Fetching`] tracks the transfer. Until it ends, the member appends nothing, does
+//! not stand for election, and sends the leader a keepalive every heartbeat interval.
+//! Source: dissertation, chapter 5.
 
 use crate::core::Timer;
 use crate::engine::{Raft, Role};
@@ -25,11 +25,11 @@ pub(crate) struct Snapshot {
 }
 
 impl Raft {
-    /// Begins to receive a state from the leader.
+    /// Starts to receive the leader's snapshot.
     ///
     /// # Errors
-    /// If this member has all of that already. The connection must then be closed, since only the
-    /// host could read the state off it.
+    /// If this member does not need it. The connection must then be closed, because only the host
+    /// can read a snapshot off it.
     pub(crate) fn fetch(
         &mut self,
         link: LinkId,
@@ -40,7 +40,7 @@ impl Raft {
         let core = &mut self.core;
         let Snapshot { index, term, at, .. } = snapshot;
         if core.fetching.is_active() {
-            return Err("another state is on its way".to_owned());
+            return Err("another snapshot transfer is in progress".to_owned());
         }
         if core.log.contradicts(index, term) {
             return Err(diverged(core, index, out));
@@ -51,7 +51,7 @@ impl Raft {
                 core.log.commit(index);
                 core.log.deliver(&core.journal, out);
             }
-            return Err(format!("the state at {index} is not needed"));
+            return Err(format!("the snapshot at {index} is not needed"));
         }
         core.history.adopt(history, &mut core.journal, out);
         Log::announce((index, term, at), &snapshot.configuration, &mut core.journal, out);
@@ -62,14 +62,13 @@ impl Raft {
         Ok(())
     }
 
-    /// Tells the leader that this member is alive; gives up a state of which nothing comes any
-    /// more.
+    /// Sends the leader a keepalive, or aborts a stalled transfer.
     pub(crate) fn fetch_due(&mut self, now: Time, out: &mut Vec<Output>) {
         let core = &mut self.core;
         let Some(link) = core.fetching.link() else { return };
         let limits = core.config.limits;
         if core.fetching.is_stalled(now, limits.snapshot_patience) {
-            return self.refuse(link, "the state on its way stands still".to_owned(), now, out);
+            return self.refuse(link, "the snapshot transfer stalled".to_owned(), now, out);
         }
         core.timers.set(Timer::Fetch, now + limits.heartbeat);
         if core.service.follows(link) {
@@ -78,8 +77,8 @@ impl Raft {
         }
     }
 
-    /// The state is installed and durable: the log begins behind it. `rest` are the bytes that came
-    /// after the state.
+    /// Restarts the log after the snapshot, which is now durable. `rest` holds the bytes that
+    /// arrived after the snapshot.
     pub(crate) fn snapshot_installed(
         &mut self,
         link: LinkId,
@@ -102,8 +101,8 @@ impl Raft {
         self.received(link, rest, now, out);
     }
 
-    /// The host could not use what came, and this member's own state is what it was; or the new
-    /// state is in place of the old one and could not be stored, and then the member cannot go on.
+    /// The host could not use the snapshot. That closes the connection, or is fatal if the snapshot
+    /// has already replaced the old state.
     pub(crate) fn snapshot_refused(
         &mut self,
         link: LinkId,
@@ -117,7 +116,7 @@ impl Raft {
         }
     }
 
-    /// A connection is gone, and with it the rest of a state that was coming on it.
+    /// Aborts an incomplete transfer whose connection is lost.
     pub(crate) fn fetch_lost(&mut self, link: LinkId, now: Time) {
         if self.core.fetching.abort(link) {
             self.core.timers.clear(Timer::Fetch);

@@ -1,6 +1,6 @@
-//! A member's state at a moment, for monitoring and tests.
+//! A member's current status, for monitoring and tests.
 
-use crate::engine::{Raft, Role as Doing};
+use crate::engine::{Raft, Role as Activity};
 use crate::progress::Replication;
 use base::{NodeId, Zxid};
 use broadcast::{LinkId, Output};
@@ -12,18 +12,18 @@ use std::collections::BTreeMap;
 pub enum Role {
     /// It follows a leader, or waits for one.
     Follower,
-    /// It asks whether it would be elected, and has not begun a new term for that.
+    /// It runs a PreVote, and has not started a new term.
     PreCandidate,
     /// It stands for election in a term of its own.
     Candidate,
     /// It leads. It may not serve yet: see [`Status::serving`].
     Leader,
-    /// Its disk has failed, and it takes part in nothing until it is started again.
+    /// Its disk has failed, and it is inactive until it is restarted.
     Silent,
 }
 
-/// What a member knows at a moment. That may be old: a leader that is cut off takes itself for the
-/// leader for up to an election timeout.
+/// A member's current status. It may be stale: a partitioned leader considers itself the leader for
+/// up to an election timeout.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Status {
     /// Its role.
@@ -45,31 +45,30 @@ pub struct Status {
     pub last: Zxid,
     /// The zxid of the last item that it knows to be committed.
     pub committed_at: Zxid,
-    /// The last configuration in its log, which counts whether it is committed or not.
+    /// The last configuration in its log, which is in force whether or not it is committed.
     pub configuration: Configuration,
-    /// Only of a leader: up to which index each other member has the log on its disk, and how the
-    /// leader serves it.
+    /// On a leader: each follower's durable match index and replication state.
     pub followers: BTreeMap<NodeId, (u64, Replication)>,
 }
 
 impl Raft {
-    /// This member's state. It copies the configuration, so do not ask for it with every entry.
+    /// This member's status. It copies the configuration, so do not call it for every entry.
     #[must_use]
     pub fn status(&self) -> Status {
         let core = &self.core;
         let role = match &self.role {
-            Doing::Follower(_) => Role::Follower,
-            Doing::Candidate(candidate) if candidate.is_pre() => Role::PreCandidate,
-            Doing::Candidate(_) => Role::Candidate,
-            Doing::Leader(_) => Role::Leader,
-            Doing::Silent => Role::Silent,
+            Activity::Follower(_) => Role::Follower,
+            Activity::Candidate(candidate) if candidate.is_pre() => Role::PreCandidate,
+            Activity::Candidate(_) => Role::Candidate,
+            Activity::Leader(_) => Role::Leader,
+            Activity::Silent => Role::Silent,
         };
         let followers = match &self.role {
-            Doing::Leader(leader) => {
+            Activity::Leader(leader) => {
                 let peers = leader.peers.iter();
                 peers.map(|(node, progress)| (*node, (progress.matched, progress.state))).collect()
             }
-            Doing::Follower(_) | Doing::Candidate(_) | Doing::Silent => BTreeMap::new(),
+            Activity::Follower(_) | Activity::Candidate(_) | Activity::Silent => BTreeMap::new(),
         };
         Status {
             role,
@@ -90,9 +89,9 @@ impl Raft {
     #[must_use]
     pub fn leader(&self) -> Option<NodeId> {
         match &self.role {
-            Doing::Follower(_) => self.core.service.leader().map(|(node, _)| node),
-            Doing::Leader(_) => Some(self.core.me()),
-            Doing::Candidate(_) | Doing::Silent => None,
+            Activity::Follower(_) => self.core.service.leader().map(|(node, _)| node),
+            Activity::Leader(_) => Some(self.core.me()),
+            Activity::Candidate(_) | Activity::Silent => None,
         }
     }
 
@@ -102,41 +101,41 @@ impl Raft {
         self.core.log.committed_at()
     }
 
-    /// The member at the other end of a connection, and the zxid up to which it has the log on its
-    /// disk; `None` unless this member leads it.
+    /// The follower on this connection and the last zxid that is durable there; `None` unless this
+    /// member is its leader.
     #[must_use]
     pub fn learner(&self, link: LinkId) -> Option<(NodeId, Zxid)> {
-        let Doing::Leader(leader) = &self.role else { return None };
+        let Activity::Leader(leader) = &self.role else { return None };
         let node = self.core.links.node(link)?;
         Some((node, self.core.log.at(leader.peers.get(&node)?.matched)))
     }
 
-    /// Whether this member leads `node`, and that one answers, has caught up and has its vote.
+    /// Whether this member leads `node`, and `node` is responsive, has caught up and may vote.
     #[must_use]
     pub fn is_synced(&self, node: NodeId) -> bool {
-        let Doing::Leader(leader) = &self.role else { return false };
+        let Activity::Leader(leader) = &self.role else { return false };
         leader.peers.get(&node).is_some_and(|progress| progress.is_synced())
     }
 
-    /// This member's standing in its ensemble.
+    /// This member's admission state.
     #[must_use]
     pub fn relations(&self) -> Relations {
         self.core.links.relations()
     }
 
-    /// Sets what this member's configuration file says, for comparison with the others'.
+    /// Sets the content of this member's configuration file, for comparison with its peers'.
     pub fn set_profile(&mut self, profile: Profile, out: &mut Vec<Output>) {
         self.core.links.set_profile(profile, self.core.log.configuration().1, out);
     }
 
-    /// The last members in the log, which count whether they are committed or not.
+    /// The last configuration in the log, which is in force whether or not it is committed.
     #[must_use]
     pub fn members_in_force(&self) -> &Configuration {
         self.core.log.configuration().1
     }
 
-    /// Whether a change of the members can be proposed now: this member is primary, and no other
-    /// change is under way. Otherwise the engine refuses it.
+    /// Whether the engine would accept a reconfiguration now: this member is primary, and no other
+    /// reconfiguration is in progress.
     #[must_use]
     pub fn may_reconfigure(&self) -> bool {
         let (index, configuration) = self.core.log.configuration();

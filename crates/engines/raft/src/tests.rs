@@ -1,6 +1,6 @@
-//! Members in one room: directed scenarios, and random ones.
+//! Directed and random scenarios on a simulated cluster.
 //!
-//! The numbers in the names of tests are those of the scenarios that `docs/protocols/raft.md` lists.
+//! The numbers in test names refer to the scenarios in `docs/protocols/raft.md`.
 
 mod admission;
 mod bad_input;
@@ -12,7 +12,7 @@ mod membership;
 mod reads;
 mod recovery;
 mod replication;
-#[expect(clippy::wildcard_enum_match_arm, reason = "it looks at a few of many messages")]
+#[expect(clippy::wildcard_enum_match_arm, reason = "only a few message kinds matter here")]
 mod room;
 mod scripts;
 mod serving;
@@ -22,7 +22,7 @@ mod transfers;
 use ::replication::Configuration;
 use base::NodeId;
 
-/// These voters and learners, at the addresses that the room knows.
+/// A configuration of these voters and learners, at the harness's addresses.
 pub(crate) fn of(voters: &[u64], learners: &[u64]) -> Configuration {
     let member = |id: &u64| (NodeId(*id), [format!("m{id}:1")].into());
     Configuration::new(voters.iter().map(member), learners.iter().map(member)).expect("good")

@@ -1,7 +1,8 @@
 //! Admission: which ensemble a member belongs to, and whether its vote counts there.
 //!
-//! An empty disk may be new or wiped, and the member cannot tell which. So it votes only if it
-//! takes part in founding the ensemble:
+//! A member cannot distinguish a new disk from a wiped one. An empty member therefore votes only if
+//! it takes part in founding the ensemble. Otherwise it is *lost*: it may have forgotten earlier
+//! votes and acknowledgements.
 //!
 //! ```text
 //! empty -- a quorum of the initial voters is empty, and no peer has data --> founder, votes
@@ -11,9 +12,9 @@
 //! lost: follows, and counts for no quorum --------------------------------------+   lost  start
 //! ```
 //!
-//! Each engine readmits a lost member when a quorum *without* it has shown that the member holds
-//! everything that it may have acknowledged. Source: Michael et al., "Recovering Shared Objects
-//! Without Stable Storage", 2017.
+//! Each engine readmits a lost member once a quorum *without* that member has shown that it holds
+//! everything it may have acknowledged. Source: Michael et al., "Recovering Shared Objects Without
+//! Stable Storage", 2017.
 
 mod files;
 mod registers;
@@ -40,13 +41,13 @@ use trace::Notice;
 /// The latest introduction of each connected member.
 pub(crate) type Peers<'a> = BTreeMap<NodeId, &'a Introduction>;
 
-/// Where admission writes: the member's journal, and its outputs.
+/// The journal and the outputs to which admission writes.
 pub(crate) struct Effects<'a> {
     pub(crate) journal: &'a mut Persisted,
     pub(crate) out: &'a mut Vec<Output>,
 }
 
-/// The standing of this member in its ensemble.
+/// This member's admission state.
 #[derive(Clone, Debug, Hash)]
 pub struct Admission {
     me: NodeId,
@@ -54,7 +55,7 @@ pub struct Admission {
     /// The token of this disk; `None` if the host does not store identities.
     disk: Option<u64>,
     is_lost: bool,
-    /// Whether it has been lost since it joined with an empty disk, and so has never voted.
+    /// Whether the member has been lost since it joined with an empty disk, and so has never voted.
     is_newcomer: bool,
     starts: Starts,
     initial: Configuration,
@@ -75,8 +76,8 @@ pub struct Admission {
 }
 
 impl Admission {
-    /// For a host that does not store identities. An empty member then votes at once, unless the
-    /// host says that it is lost.
+    /// Admission for a host that does not store identities. An empty member then votes immediately,
+    /// unless the host reports it as lost.
     #[must_use]
     pub fn anonymous(me: NodeId, initial: &Configuration, is_lost: bool) -> Admission {
         Admission {
@@ -147,20 +148,21 @@ impl Admission {
         (self.identity.stage == Stage::Final).then(|| self.identity.number())
     }
 
-    /// Sets the members at the beginning of this member's log, in the engine's format. They come
-    /// from a file until the log has entries, and a lost member's file may list later ones.
+    /// Sets the configuration at the start of this member's log, in the engine's format. Until the
+    /// log has entries it is taken from the configuration file, which on a lost member may be
+    /// newer.
     pub fn set_origin(&mut self, origin: Bytes, has_entries: bool) {
         if has_entries || !self.is_lost {
             self.origin = origin;
         }
     }
 
-    /// Sets how many voters this member's file wants to store a write; 0 for a majority.
+    /// Sets the write quorum from this member's configuration file; 0 for a majority.
     pub fn set_write_quorum(&mut self, write_quorum: u16) {
         self.write_quorum = write_quorum;
     }
 
-    /// The members with which a log that is still empty must begin, once another member has told.
+    /// The configuration that an empty log must start with, once a peer has reported it.
     pub fn take_origin(&mut self) -> Option<Bytes> {
         std::mem::take(&mut self.is_origin_new).then(|| self.origin.clone())
     }
@@ -170,7 +172,8 @@ impl Admission {
         self.identity.stage != Stage::Final
     }
 
-    /// Whether this member's data is from a release without introductions, which others may still run.
+    /// Whether this member's data is from a release without introductions, which others may still
+    /// run.
     pub(crate) fn is_upgrading(&self) -> bool {
         self.identity.stage == Stage::Upgrading && self.disk.is_some()
     }
@@ -204,11 +207,11 @@ impl Admission {
         self.founds_at
     }
 
-    /// Another member has introduced itself. It `is_dialled` if this member has reached it at the
-    /// address that it knows for it.
+    /// Handles a peer's introduction. `is_dialled` means that this member reached the peer at the
+    /// address it has on record.
     ///
     /// # Errors
-    /// Why the two do not belong together.
+    /// If the two members do not belong to the same ensemble.
     pub(crate) fn meet(
         &mut self,
         (from, is_dialled): (NodeId, bool),
@@ -240,8 +243,8 @@ impl Admission {
         }
         self.compare_starts(from, peer, effects);
         // Founders may have seen different quorums. One that counted on this member may need its
-        // vote for the first election, although the member met another founder first. A single token
-        // may come from an upgrade, and says nothing about founders.
+        // vote for the first election, although the member met another founder first. A single
+        // token may come from an upgrade, and says nothing about founders.
         let is_founder = self.identity.stage == Stage::Final
             && self.identity.tokens.len() > 1
             && self.disk.is_some_and(|disk| self.identity.tokens.contains(&disk));
@@ -256,10 +259,10 @@ impl Admission {
         Ok(())
     }
 
-    /// A member of a release without introductions has greeted.
+    /// Handles the greeting of a peer whose release has no introductions.
     ///
     /// # Errors
-    /// Why the two do not belong together.
+    /// If the two members do not belong to the same ensemble.
     pub(crate) fn meet_old_release(
         &mut self,
         (from, is_dialled): (NodeId, bool),
@@ -286,16 +289,18 @@ impl Admission {
         }
     }
 
-    /// Whether this empty member takes a caller for the server in its file without having dialled
-    /// it, which a firewall may prevent. Another ensemble can have the same server lines, so the
-    /// member first gives its own connections some time.
+    /// Whether this empty member accepts that an inbound connection is from the server in its
+    /// configuration file, although it has not dialled that server (a firewall may prevent it).
+    /// Another ensemble can have the same server lines, so the member first waits for its own
+    /// connections.
     fn trusts_caller(&mut self, from: NodeId, peer: &Introduction, now: Time) -> bool {
         let is_same = !peer.addresses.is_empty() && peer.addresses == self.addresses_of(from);
         is_same && now >= *self.trusts_callers_at.get_or_insert(now + self.grace * 2)
     }
 
-    /// This empty member has met an ensemble that was founded without it. It joins only one that
-    /// its own file leads to: another ensemble may still dial an address that was reused.
+    /// Joins an ensemble that was founded without this empty member. The member joins only an
+    /// ensemble that its own configuration file points to, because another one may still dial a
+    /// reused address.
     fn join(
         &mut self,
         from: NodeId,
@@ -334,7 +339,7 @@ impl Admission {
         )
     }
 
-    /// Adds the founders that only the other member knows, so that all show the same number.
+    /// Adds the founders that only the peer knows, so that all members show the same identity.
     fn merge(&mut self, theirs: &Identity, effects: &mut Effects<'_>) {
         let mut merged = self.identity.clone();
         merged.tokens.extend(theirs.tokens.iter().filter(|t| !self.identity.tokens.contains(t)));
@@ -364,7 +369,7 @@ impl Admission {
         }
     }
 
-    /// Founds the ensemble, or ends its upgrade, if the connected members allow that by now.
+    /// Founds the ensemble, or completes its upgrade, if the connected members allow it.
     pub(crate) fn review(
         &mut self,
         peers: &Peers<'_>,
@@ -407,7 +412,7 @@ impl Admission {
         }
     }
 
-    /// The engine has found that this lost member may vote again.
+    /// Restores the vote of this lost member, once the engine has determined that this is safe.
     pub(crate) fn readmit(&mut self, effects: &mut Effects<'_>) {
         if self.is_lost && !self.is_empty() {
             (self.is_lost, self.is_changed) = (false, true);
@@ -447,8 +452,8 @@ impl Admission {
     }
 }
 
-/// The registers of a journal whose member starts a new ensemble with data that it has already.
-/// `random` becomes the identity.
+/// The journal registers for a member that starts a new ensemble from existing data. `random`
+/// becomes the identity.
 #[must_use]
 pub fn founding_registers(me: NodeId, random: u64) -> Vec<(&'static str, i64)> {
     let disk = token(me, random);
@@ -461,5 +466,5 @@ fn notify(notice: Notice, out: &mut Vec<Output>) {
     crate::emit(trace::Ensemble::Notice(notice), out);
 }
 
-/// For so many election timeouts a quorum of empty members waits for the other voters.
+/// How many election timeouts a quorum of empty members waits for the other voters.
 const GRACE_TIMEOUTS: u32 = 2;

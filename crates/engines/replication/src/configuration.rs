@@ -1,17 +1,18 @@
-//! The members of an ensemble, and what is a quorum of them.
+//! The members of an ensemble and their quorums.
 //!
-//! A change of voters goes through a joint configuration, in which every decision takes a majority
-//! of the old voters and one of the new (dissertation, section 4.3). So there is no moment at which
-//! the old and the new voters could decide apart from each other:
+//! A change of voters passes through a joint configuration, in which every decision needs a
+//! majority of the old voters and a majority of the new ones (dissertation, section 4.3). The two
+//! sets can therefore never decide independently:
 //!
 //! ```text
-//! configuration     decisions take                        begins to count when
+//! configuration     decisions take                        takes effect when
 //! 1 2 3             two of 1 2 3
 //! 1 2 3 and 3 4 5   two of 1 2 3, and two of 3 4 5        the item that names 3 4 5 is in the log
 //! 3 4 5             two of 3 4 5                          the leader ends it by an entry
 //! ```
-//! A change of learners alone takes one step. Invariants: there is a voter; no member votes and
-//! learns at once; a voter that is to become a learner votes until the joint configuration ends.
+//! A change of learners alone takes one step.
+//! Invariants: there is at least one voter; no member is both voter and learner; a voter that is
+//! being demoted votes until the joint configuration ends.
 
 use base::NodeId;
 use broadcast::Addresses;
@@ -22,9 +23,9 @@ use std::fmt;
 /// The members of an ensemble: voters, and learners that follow without a vote.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Configuration {
-    /// Everyone in one of the sets below, with the addresses to dial.
+    /// Every member of the sets below, with the addresses to dial.
     members: BTreeMap<NodeId, Addresses>,
-    /// The voters; of a joint configuration the new ones.
+    /// The voters; in a joint configuration, the new voters.
     voters: BTreeSet<NodeId>,
     /// The old voters of a joint configuration; else empty.
     outgoing: BTreeSet<NodeId>,
@@ -38,11 +39,11 @@ pub struct Configuration {
 pub enum ConfigurationError {
     /// There is no voter.
     NoVoters,
-    /// There are more than [`MEMBERS_MAX`].
+    /// There are more than [`MEMBERS_MAX`] members.
     TooMany(usize),
     /// This member is named twice.
     Twice(NodeId),
-    /// The bytes are none that [`Configuration::encode`] writes.
+    /// The bytes were not written by [`Configuration::encode`].
     Malformed(&'static str),
 }
 
@@ -54,7 +55,7 @@ impl fmt::Display for ConfigurationError {
                 write!(f, "a configuration has at most {MEMBERS_MAX} members, not {count}")
             }
             ConfigurationError::Twice(node) => write!(f, "member {} is named twice", node.0),
-            ConfigurationError::Malformed(what) => write!(f, "no configuration: {what}"),
+            ConfigurationError::Malformed(what) => write!(f, "malformed configuration: {what}"),
         }
     }
 }
@@ -62,11 +63,10 @@ impl fmt::Display for ConfigurationError {
 impl std::error::Error for ConfigurationError {}
 
 impl Configuration {
-    /// A configuration of these voters and learners, each with the addresses of its port for
-    /// members.
+    /// A configuration of these voters and learners, each with the addresses of its peer port.
     ///
     /// # Errors
-    /// If there is no voter, if there are too many members, or one is named twice.
+    /// If there is no voter, there are too many members, or a member is listed twice.
     pub fn new(
         voters: impl IntoIterator<Item = (NodeId, Addresses)>,
         learners: impl IntoIterator<Item = (NodeId, Addresses)>,
@@ -95,7 +95,7 @@ impl Configuration {
         Ok(self)
     }
 
-    /// The voters; of a joint configuration the new ones.
+    /// The voters; in a joint configuration, the new voters.
     pub fn voters(&self) -> impl Iterator<Item = NodeId> + '_ {
         self.voters.iter().copied()
     }
@@ -115,20 +115,19 @@ impl Configuration {
         self.members.keys().copied()
     }
 
-    /// The addresses of a member's port for the others.
+    /// The addresses of a member's peer port.
     #[must_use]
     pub fn addresses(&self, node: NodeId) -> Option<&Addresses> {
         self.members.get(&node)
     }
 
-    /// Whether this one votes or learns here.
+    /// Whether the node is a voter or a learner.
     #[must_use]
     pub fn is_member(&self, node: NodeId) -> bool {
         self.members.contains_key(&node)
     }
 
-    /// Whether its vote counts; in a joint configuration among the old voters, the new ones, or
-    /// both.
+    /// Whether the node is a voter; in a joint configuration, an old or a new one.
     #[must_use]
     pub fn is_voter(&self, node: NodeId) -> bool {
         self.voters.contains(&node) || self.outgoing.contains(&node)
@@ -140,8 +139,8 @@ impl Configuration {
         !self.outgoing.is_empty()
     }
 
-    /// Whether there are exactly two voters. Then each of them is in every quorum, so one has all
-    /// that was decided, and the other may count even if it has lost its disk.
+    /// Whether there are exactly two voters. Both are then in every quorum, so each holds every
+    /// decided entry, and the other one may count even after losing its disk.
     #[must_use]
     #[inline]
     pub fn is_pair(&self) -> bool {
@@ -170,7 +169,7 @@ impl Configuration {
         }
     }
 
-    /// This one, with all other members of `more` as learners.
+    /// This configuration, with the additional members of `more` as learners.
     #[must_use]
     pub fn with(mut self, more: &Configuration) -> Configuration {
         for (node, addresses) in &more.members {
@@ -182,8 +181,8 @@ impl Configuration {
         self
     }
 
-    /// These voters, and all other members of `target` as learners: so they can get the state before
-    /// they are needed.
+    /// The current voters, with all other members of `target` as learners, so that they can catch
+    /// up before they vote.
     #[must_use]
     pub fn prepare(&self, target: &Configuration) -> Configuration {
         let mut members = target.members.clone();
@@ -211,17 +210,17 @@ impl Configuration {
         self.reached(|node| u64::from(is_in(node))) == 1
     }
 
-    /// The largest number that a quorum has reached, if `place` says how far each voter is.
+    /// The largest value that a quorum has reached, given each voter's value by `place`.
     ///
-    /// Three voters that have the log up to 7, 5 and 3 give 5: two of them have entry 5. Commit
-    /// indexes, rounds of heartbeats and the time of the last answers are all found so.
+    /// For three voters whose logs end at 7, 5 and 3 the result is 5, because two of them have
+    /// entry 5. Commit indexes, heartbeat rounds and last-contact times are all computed this way.
     pub fn reached(&self, place: impl Fn(NodeId) -> u64) -> u64 {
         let new = majority(&self.voters, &place);
         if self.is_joint() { new.min(majority(&self.outgoing, &place)) } else { new }
     }
 
-    /// The largest number that `count` voters have reached, for protocols whose quorums are no
-    /// majorities. The configuration must not be joint.
+    /// The largest value that `count` voters have reached, for protocols with non-majority quorums.
+    /// The configuration must not be joint.
     pub fn reached_by(&self, count: usize, place: impl Fn(NodeId) -> u64) -> u64 {
         largest(&self.voters, count, place)
     }
@@ -240,18 +239,20 @@ impl Configuration {
             );
             out.put_u8(u8::try_from(addresses.len()).expect("few addresses"));
             for address in addresses.iter() {
-                out.put_u16_le(u16::try_from(address.len()).expect("a short address"));
+                out.put_u16_le(
+                    u16::try_from(address.len()).expect("an address is shorter than its limit"),
+                );
                 out.put_slice(address.as_bytes());
             }
         }
     }
 
-    /// Reads what [`Configuration::encode`] wrote, all of `bytes`.
+    /// Decodes the output of [`Configuration::encode`], consuming all of `bytes`.
     ///
     /// # Errors
-    /// If it is not well-formed.
+    /// If the bytes are malformed.
     pub fn decode(mut bytes: &[u8]) -> Result<Configuration, ConfigurationError> {
-        let short = |_| ConfigurationError::Malformed("it is cut short");
+        let short = |_| ConfigurationError::Malformed("it is truncated");
         let count = bytes.try_get_u16_le().map_err(short)?;
         let mut configuration = Configuration::default();
         for _ in 0..count {
@@ -262,9 +263,9 @@ impl Configuration {
                 let len = usize::from(bytes.try_get_u16_le().map_err(short)?);
                 let (address, rest) = bytes
                     .split_at_checked(len)
-                    .ok_or(ConfigurationError::Malformed("it is cut short"))?;
+                    .ok_or(ConfigurationError::Malformed("it is truncated"))?;
                 let address = std::str::from_utf8(address)
-                    .map_err(|_| ConfigurationError::Malformed("an address is no text"))?;
+                    .map_err(|_| ConfigurationError::Malformed("an address is not UTF-8"))?;
                 addresses.push(address.to_owned());
                 bytes = rest;
             }
@@ -274,17 +275,15 @@ impl Configuration {
             }
         }
         if !bytes.is_empty() {
-            return Err(ConfigurationError::Malformed("more bytes than members"));
+            return Err(ConfigurationError::Malformed("it has trailing bytes"));
         }
         configuration.checked()
     }
 
     fn take(&mut self, node: NodeId, roles: u8) -> Result<(), ConfigurationError> {
-        // A voter is no learner at the same time, and only an old voter can become one at the end.
+        // A voter is never also a learner, and only an old voter can be demoted to one.
         if !matches!(roles, 0b0001 | 0b0010 | 0b0011 | 0b0100 | 0b1010) {
-            return Err(ConfigurationError::Malformed(
-                "a member has roles that exclude each other",
-            ));
+            return Err(ConfigurationError::Malformed("a member has conflicting roles"));
         }
         let sets = [&mut self.voters, &mut self.outgoing, &mut self.learners];
         for (bit, set) in sets.into_iter().chain([&mut self.learners_next]).enumerate() {
@@ -301,7 +300,7 @@ fn majority(voters: &BTreeSet<NodeId>, place: impl Fn(NodeId) -> u64) -> u64 {
     largest(voters, voters.len() / 2 + 1, place)
 }
 
-/// The largest number that so many of these voters have reached; 0 if there are fewer.
+/// The largest value that `count` of these voters have reached; 0 if there are fewer voters.
 fn largest(voters: &BTreeSet<NodeId>, count: usize, place: impl Fn(NodeId) -> u64) -> u64 {
     let (mut few, mut many) = ([0; FEW], Vec::new());
     let places = few.get_mut(..voters.len()).unwrap_or_else(|| {
@@ -313,10 +312,10 @@ fn largest(voters: &BTreeSet<NodeId>, count: usize, place: impl Fn(NodeId) -> u6
     places.get(count - 1).copied().unwrap_or(0)
 }
 
-/// Up to so many voters are counted without allocating, since every entry is counted.
+/// Quorums of up to this many voters are computed without allocating, as this runs for every entry.
 const FEW: usize = 16;
 
-/// The most members that a configuration can have: several times as many as the largest ensembles.
+/// The maximum number of members, several times that of the largest real ensembles.
 pub const MEMBERS_MAX: usize = 255;
 
 #[cfg(test)]
@@ -330,10 +329,9 @@ pub(crate) mod tests {
         Configuration::new(voters.iter().map(member), learners.iter().map(member)).expect("good")
     }
 
-    /// What a majority has reached; in a joint configuration, one of the old voters and one of the
-    /// new.
+    /// A joint configuration needs a majority of both the old and the new voters.
     #[test]
-    fn scenarios_42_95_a_place_is_reached_by_majorities() {
+    fn scenarios_42_95_a_position_is_reached_by_majorities() {
         let reached = |configuration: &Configuration, places: &[u64]| {
             let of: BTreeMap<u64, u64> = (1..).zip(places.iter().copied()).collect();
             configuration.reached(|node| of.get(&node.0).copied().unwrap_or(0))
@@ -393,7 +391,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn what_makes_no_configuration_is_refused() {
+    fn invalid_configurations_are_refused() {
         let member = |id| (NodeId(id), ["a:1".to_owned()].into());
         let twice = Configuration::new([member(1)], [member(1)]);
         assert_eq!(twice, Err(ConfigurationError::Twice(NodeId(1))));

@@ -1,24 +1,24 @@
-//! Logs that a member cannot go on with.
+//! Errors for logs that a member cannot use.
 
 use base::Zxid;
 use broadcast::Output;
 use std::fmt;
 use trace::{Ensemble, Event, Notice};
 
-/// The member cannot start from what is on its disk, for this reason. Nothing was changed there.
+/// The reason why a member cannot start from its disk. The disk was not modified.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Corrupt(pub String);
 
 impl fmt::Display for Corrupt {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "the log cannot be gone on with: {}", self.0)
+        write!(f, "cannot recover the log: {}", self.0)
     }
 }
 
 impl std::error::Error for Corrupt {}
 
-/// Stops a member that has committed other entries, up to `zxid`, than its ensemble has at `index`.
-/// Returns the reason.
+/// Stops a member that has committed up to `zxid` and whose entry at `index` differs from the
+/// ensemble's. Returns the reason.
 pub fn diverged(index: u64, zxid: Zxid, out: &mut Vec<Output>) -> String {
     let reason = format!(
         "this member has diverged: it has committed up to zxid {zxid}, and the ensemble has another \

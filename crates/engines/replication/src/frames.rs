@@ -1,10 +1,10 @@
-//! Frames: how a message stands in the stream of bytes between two members.
+//! The framing of messages on a connection between two members.
 //!
 //! ```text
 //! | length of the body | CRC-32C of the body | body: kind, fields |
 //! | 4 bytes            | 4 bytes             |                    |   all little-endian
 //! ```
-//! Decoders never panic, and allocate for what is there, not for what a length claims.
+//! Decoders never panic. They allocate for the bytes received, not for what a length field claims.
 
 use bytes::{Buf, BufMut, Bytes};
 use crc32c::crc32c;
@@ -22,11 +22,10 @@ pub fn frame(out: &mut Vec<u8>, put: impl FnOnce(&mut Vec<u8>)) {
     out[start + 4..start + 8].copy_from_slice(&crc.to_le_bytes());
 }
 
-/// The length of the frame that these bytes begin with, header included; `Ok(None)` if more are to
-/// come.
+/// The length of the first frame in `bytes`, including the header; `Ok(None)` if it is incomplete.
 ///
 /// # Errors
-/// If it is longer than `max`, or has no body.
+/// If the frame is longer than `max` or has no body.
 pub fn frame_len(bytes: &[u8], max: usize) -> Result<Option<usize>, &'static str> {
     let Some(len) = bytes.first_chunk::<4>() else { return Ok(None) };
     let len = u32::from_le_bytes(*len) as usize;
@@ -34,7 +33,7 @@ pub fn frame_len(bytes: &[u8], max: usize) -> Result<Option<usize>, &'static str
         return Err("it is empty");
     }
     if len > max {
-        return Err("it is longer than any may be");
+        return Err("it exceeds the size limit");
     }
     Ok((bytes.len() >= HEADER + len).then_some(HEADER + len))
 }
@@ -61,7 +60,7 @@ pub fn decode<M>(
 ) -> Result<M, &'static str> {
     let mut body = body(frame)?;
     let message = read(frame, &mut body)?;
-    if body.is_empty() { Ok(message) } else { Err("it is longer than its fields") }
+    if body.is_empty() { Ok(message) } else { Err("it has trailing bytes") }
 }
 
 /// Takes the rest of the body as a slice of the frame, without copying.
@@ -70,7 +69,7 @@ pub fn rest(frame: &Bytes, body: &mut &[u8]) -> Bytes {
     frame.slice_ref(std::mem::take(body))
 }
 
-/// Cuts bytes into frames, as far as they are whole.
+/// Splits bytes into complete frames.
 pub fn frames(bytes: &Bytes) -> impl Iterator<Item = Bytes> {
     let mut rest = bytes.clone();
     std::iter::from_fn(move || {
@@ -79,13 +78,13 @@ pub fn frames(bytes: &Bytes) -> impl Iterator<Item = Bytes> {
     })
 }
 
-/// Appends numbers.
+/// Appends 64-bit integers.
 #[inline]
 pub fn put_words(out: &mut Vec<u8>, words: &[u64]) {
     words.iter().for_each(|word| out.put_u64_le(*word));
 }
 
-/// Appends bytes behind their length.
+/// Appends bytes with a length prefix.
 #[inline]
 pub fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
     out.put_u32_le(u32::try_from(bytes.len()).expect("no item is larger than its limit"));
@@ -95,7 +94,7 @@ pub fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
 /// Reads a byte.
 ///
 /// # Errors
-/// If there is none.
+/// If the body is too short.
 #[inline]
 pub fn byte(body: &mut &[u8]) -> Result<u8, &'static str> {
     body.try_get_u8().map_err(short)
@@ -104,16 +103,16 @@ pub fn byte(body: &mut &[u8]) -> Result<u8, &'static str> {
 /// Reads a byte of `count` flags.
 ///
 /// # Errors
-/// If there is none, or it has others.
+/// If the body is too short or other bits are set.
 pub fn flags(body: &mut &[u8], count: u32) -> Result<u8, &'static str> {
     let flags = byte(body)?;
-    if flags >> count == 0 { Ok(flags) } else { Err("it has flags that nobody knows") }
+    if flags >> count == 0 { Ok(flags) } else { Err("it has unknown flags") }
 }
 
-/// Reads numbers.
+/// Reads 64-bit integers.
 ///
 /// # Errors
-/// If there are fewer.
+/// If the body is too short.
 #[inline]
 pub fn words<const N: usize>(body: &mut &[u8]) -> Result<[u64; N], &'static str> {
     let mut words = [0; N];
@@ -123,10 +122,10 @@ pub fn words<const N: usize>(body: &mut &[u8]) -> Result<[u64; N], &'static str>
     Ok(words)
 }
 
-/// Reads a version, or another short number.
+/// Reads a 16-bit integer, such as a version.
 ///
 /// # Errors
-/// If it is not there.
+/// If the body is too short.
 pub fn short_word(body: &mut &[u8]) -> Result<u16, &'static str> {
     body.try_get_u16_le().map_err(short)
 }
@@ -134,7 +133,7 @@ pub fn short_word(body: &mut &[u8]) -> Result<u16, &'static str> {
 /// Reads bytes that [`put_bytes`] wrote.
 ///
 /// # Errors
-/// If there are fewer than their length says.
+/// If the body is shorter than the length prefix claims.
 #[inline]
 pub fn bytes<'b>(body: &mut &'b [u8]) -> Result<&'b [u8], &'static str> {
     let len = body.try_get_u32_le().map_err(short)? as usize;
@@ -149,7 +148,7 @@ fn short(_: bytes::TryGetError) -> &'static str {
 
 /// Length and checksum, in bytes.
 pub const HEADER: usize = 8;
-/// Why a frame is refused that ends within its fields.
+/// The error for a frame that ends within its fields.
 pub const SHORT: &str = "it is shorter than its fields";
-/// What a frame without items takes at the most, header included, in bytes.
+/// The maximum size of a frame without items, including the header, in bytes.
 const SMALL: usize = 64;

@@ -1,16 +1,16 @@
 //! The identity of an ensemble, by which its members recognize each other.
 //!
-//! Every disk draws a random token when it is first used. The identity is the set of the tokens of
-//! the founders, and members that join later copy it. Each founder lists a quorum of the founders,
-//! so any two of their sets intersect, and no consensus on one number is needed.
+//! Every disk draws a random token on first use. The identity is the set of the founders' tokens,
+//! and later members copy it. Each founder lists a quorum of the founders, so any two of their sets
+//! intersect and no consensus on a single number is needed.
 //!
 //! A log that was written without an identity is *upgrading*: its members converge on their
-//! smallest token, which becomes final when all of them have it.
+//! smallest token, which becomes final once all of them have it.
 
 use crate::frames::{byte, put_words, words};
 use base::NodeId;
 
-/// How far a member has come towards an identity.
+/// A member's progress towards an identity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Stage {
     /// The member belongs to no ensemble yet. Its only token is that of its own disk.
@@ -27,7 +27,7 @@ impl Stage {
     }
 }
 
-/// What a member knows of its ensemble's identity.
+/// A member's copy of its ensemble's identity.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Identity {
     pub(crate) stage: Stage,
@@ -36,10 +36,10 @@ pub(crate) struct Identity {
 }
 
 impl Identity {
-    /// Whether both belong to the same ensemble.
+    /// Whether both identities belong to the same ensemble.
     ///
     /// Two different disks of one founder mean two ensembles: that member was wiped, and then
-    /// founded again with another member that had missed the first time.
+    /// founded a new ensemble with a member that had missed the first founding.
     pub(crate) fn is_related(&self, other: &Identity) -> bool {
         let is_replaced = |own: &u64| {
             let mut added = other.tokens.iter().filter(|token| !self.tokens.contains(token));
@@ -71,7 +71,7 @@ impl Identity {
     }
 }
 
-/// The token of a new disk: random, but for the low bits of its member's id.
+/// The token of a new disk: random, except for the low bits, which are from the member's id.
 pub(crate) fn token(me: NodeId, random: u64) -> u64 {
     random & !MEMBER | me.0 & MEMBER
 }

@@ -1,25 +1,25 @@
-//! Which log counts after a restart, if the disk holds the beginnings of several.
+//! Selects the valid log after a restart, if the disk holds several log bases.
 //!
-//! A member notes where its log will begin before it stores or receives a state. A crash can come
-//! before or after the state is durable, and the state itself tells which was the case.
+//! A member records the new base before it stores or receives a snapshot. A crash can happen before
+//! or after the snapshot is durable, and the recovered state shows which it was.
 
 use base::Zxid;
 use broadcast::{Base, Slot};
 
-/// The log that counts.
+/// The valid log.
 #[derive(Debug, PartialEq, Eq)]
 pub struct InForce {
-    /// The last position before it; `None` if nothing was ever written.
+    /// The last position before the log; `None` if nothing was ever written.
     pub base: Option<Base>,
-    /// Its entries behind the base.
+    /// The entries after the base.
     pub slots: Vec<Slot>,
-    /// The first slot to cut, if the state came from a leader whose log differed from this
-    /// member's: whatever was committed of the old slots is in the state.
+    /// The first slot to truncate, if the snapshot came from a leader whose log differed from this
+    /// member's. The snapshot contains all old slots that were committed.
     pub void: Option<u64>,
 }
 
-/// Finds the log that continues a state that holds everything up to the zxid `applied`: its base is
-/// the latest that the state has reached.
+/// Finds the log that continues a state applied up to the zxid `applied`. Its base is the latest
+/// one that the state has reached.
 pub fn in_force(bases: Vec<Base>, slots: Vec<Slot>, applied: Zxid) -> InForce {
     let reached = bases.into_iter().filter(|base| base.at <= applied);
     let Some(base) = reached.max_by_key(|base| base.index) else {
@@ -64,7 +64,7 @@ mod tests {
         assert_eq!(
             found(bases(), 1),
             (Some(first.clone()), vec![1, 2, 3], None),
-            "it is yet to come"
+            "the later base is not reached yet"
         );
         assert_eq!(found(bases(), 2), (Some(later), vec![3], None));
         let conflicting = base(2, 7, 2);

@@ -1,7 +1,7 @@
-//! The frames by which members decide whether they belong together, and who may vote.
+//! Control frames, by which members decide whether they belong together and which of them may vote.
 //!
-//! These frames are the same for all engines, and their kinds begin at `0xf0`. Members of releases
-//! without them close the connection when one arrives.
+//! These frames are the same for all engines, and their kinds start at `0xf0`. Releases that
+//! predate them close the connection when one arrives.
 
 use crate::configuration::Configuration;
 use crate::frames::{self, HEADER, bytes, flags, frame, put_bytes, put_words, short_word, words};
@@ -14,47 +14,47 @@ use std::collections::BTreeSet;
 pub(crate) enum Control {
     /// Precedes the engine's greeting in both directions, and is repeated whenever it changes.
     Introduction(Box<Introduction>),
-    /// From the member that accepted a connection, before it closes it: the reason.
+    /// The reason why the accepting member is about to close the connection.
     Refusal(String),
     Note(Note),
 }
 
-/// What engines tell each other beside their own messages, which older releases must understand.
+/// Messages between engines that are kept out of the engine's own protocol, which older releases
+/// must still be able to decode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Note {
-    /// From the leader of this period to a member without a vote: it may vote again.
+    /// From the leader to a lost member: the member may vote again.
     Readmission {
         /// The term or round.
         period: u64,
     },
-    /// From a follower to its leader: the last entry that it knows to be decided, and what names
-    /// that entry.
+    /// From a follower to its leader: the last entry that the follower knows to be decided.
     Decided {
-        /// The period of the leader that is addressed.
+        /// The term or round of the addressed leader.
         period: u64,
-        /// Its index.
+        /// The index of the entry.
         index: u64,
-        /// What tells it apart from any other entry at that index.
+        /// Distinguishes the entry from any other at that index.
         name: [u64; 2],
     },
-    /// The answer, if the leader has another entry there.
+    /// The response to `Decided` if the leader has a different entry at that index.
     Diverged {
-        /// The index.
+        /// The index of the differing entry.
         index: u64,
     },
 }
 
-/// What a member tells another one about itself.
+/// A member's description of itself for a peer.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Introduction {
     pub(crate) identity: Identity,
-    /// Whether it may have forgotten what it acknowledged.
+    /// Whether the sender may have forgotten its acknowledgements.
     pub(crate) is_lost: bool,
     /// The number of its current start; see `admission::starts`.
     pub(crate) start: u64,
     /// The latest start of the receiver that the sender has seen.
     pub(crate) seen: u64,
-    /// How many voters its file wants to store a write; 0 for a majority.
+    /// The write quorum in its configuration file; 0 for a majority.
     pub(crate) write_quorum: u16,
     /// The members with which it would found an ensemble.
     pub(crate) initial: Roles,
@@ -62,7 +62,7 @@ pub(crate) struct Introduction {
     pub(crate) file: Option<Roles>,
     /// The members at the beginning of its log, in the engine's format; empty if unknown.
     pub(crate) origin: Bytes,
-    /// Its own addresses, as its file has them.
+    /// Its own addresses, as listed in its configuration file.
     pub(crate) addresses: String,
     /// Settings that should agree, as `name=value`.
     pub(crate) settings: Vec<String>,
@@ -98,13 +98,13 @@ impl Roles {
 }
 
 impl Control {
-    /// Whether the frame that begins with these bytes is one of these, and not the engine's.
+    /// Whether these bytes start a control frame rather than an engine's frame.
     #[inline]
     pub(crate) fn begins(frame: &[u8]) -> bool {
         frame.get(HEADER).is_some_and(|kind| *kind >= INTRODUCTION)
     }
 
-    /// Appends it as a frame.
+    /// Appends the message as a frame.
     pub(crate) fn put(&self, out: &mut Vec<u8>) {
         frame(out, |out| match self {
             Control::Introduction(introduction) => introduction.put(out),
@@ -127,7 +127,8 @@ impl Control {
         });
     }
 
-    /// Reads a frame. Bytes after the known fields are ignored, so that later releases can add some.
+    /// Reads a frame. Bytes after the known fields are ignored, so that later releases can add
+    /// some.
     pub(crate) fn decode(frame: &Bytes) -> Result<Control, &'static str> {
         let body = &mut frames::body(frame)?;
         match frames::byte(body)? {
@@ -179,7 +180,7 @@ fn put_count(out: &mut Vec<u8>, count: usize) {
     out.put_u16_le(u16::try_from(count).expect("there are few members and settings"));
 }
 
-/// Reads a text that is going to be logged, and so is cut to a sensible length.
+/// Reads a string that will be logged, and truncates it to a reasonable length.
 fn text(body: &mut &[u8]) -> Result<String, &'static str> {
     let text = std::str::from_utf8(bytes(body)?).map_err(|_| "a text is not UTF-8")?;
     Ok(text.chars().take(TEXT_CHARS_MAX).collect())

@@ -11,7 +11,7 @@ pub struct LeadershipTransfer {
     target: Option<(NodeId, bool)>,
     /// Whether any target was asked to take over. That message can arrive at any time, and voters
     /// then elect the target although this leader is alive, so the leader has no lease any more.
-    has_let_go: bool,
+    has_released: bool,
 }
 
 impl LeadershipTransfer {
@@ -35,9 +35,9 @@ impl LeadershipTransfer {
     }
 
     /// Records that the target was asked to take over.
-    pub fn let_go(&mut self, to: NodeId) {
+    pub fn release(&mut self, to: NodeId) {
         self.target = Some((to, true));
-        self.has_let_go = true;
+        self.has_released = true;
     }
 
     /// Abandons the transfer in progress.
@@ -48,7 +48,7 @@ impl LeadershipTransfer {
     /// How long the voters elect no other leader after a heartbeat round that they acknowledged.
     #[must_use]
     pub fn lease(&self, lease: Option<Lease>, election_timeout: Duration) -> Option<Duration> {
-        let lease = lease.filter(|_| self.target.is_none() && !self.has_let_go)?;
+        let lease = lease.filter(|_| self.target.is_none() && !self.has_released)?;
         // The voters' clocks may run faster, so their timeout may expire that much earlier.
         Some(election_timeout * 100 / (100 + lease.drift_percent))
     }

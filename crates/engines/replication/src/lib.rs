@@ -1,19 +1,20 @@
-//! What engines share whose members all connect to each other: Raft, Paxos and Totem.
+//! Building blocks for engines whose members form a full mesh: Raft, Paxos and Totem.
 //!
-//! - [`Configuration`]: the members, and what is a quorum of them.
+//! - [`Configuration`]: the members and their quorums.
 //! - [`Admission`]: the identity of the ensemble, and whether a member's vote counts.
-//! - [`Limits`]: times and sizes.
-//! - [`Links`]: the connections, from the greeting to the frames of the engine ([`frames`]).
+//! - [`Limits`]: timeouts and size limits.
+//! - [`Links`]: the connections, from the greeting to the engine's messages ([`frames`]).
 //! - [`Service`]: the service's view, request forwarding and the reads of a follower.
-//! - [`Reads`]: when a leader may answer a read.
+//! - [`Reads`]: read index and leases on the leader.
 //! - [`Fetching`] and [`LeadershipTransfer`]: snapshot and leadership transfers in progress.
-//! - [`log`]: entries in memory and on the disk, for engines whose log has one writer at a time.
-//! - [`Persisted`], [`Marks`] and [`in_force()`]: the journal's numbers, and where a log begins.
-//! - [`Window`]: what a follower was sent and has not answered yet.
+//! - [`log`]: entries in memory and on disk, for engines whose log has one writer at a time.
+//! - [`Persisted`], [`Marks`] and [`in_force()`]: journal sequence numbers and log bases.
+//! - [`Window`]: flow control for the frames in flight to a follower.
 //!
-//! Nothing here knows a protocol: which message means what, and what is decided, is the engine's.
+//! This crate implements no consensus protocol: elections and decisions are left to the engines.
 
 mod admission;
+mod catch_up;
 mod configuration;
 mod corrupt;
 pub mod frames;
@@ -32,7 +33,6 @@ mod retention;
 mod search;
 mod service;
 mod state_transfer;
-mod whole;
 mod window;
 
 pub use admission::{Admission, LOST, Profile, founding_registers};

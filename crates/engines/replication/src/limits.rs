@@ -1,63 +1,62 @@
-//! Times and sizes of a member.
+//! A member's timeouts and size limits.
 //!
-//! Times belong together, each several times the one before:
+//! Each of these durations should be several times the previous one:
 //!
 //! ```text
 //! round trip + disk flush  <<  heartbeat  <<  election timeout
 //!      a few ms                 100 ms            1 s
 //! ```
-//! If they are too close to each other, a slow disk or a short pause costs a healthy leader its
-//! place.
+//! If they are too close together, a slow disk or a short pause deposes a healthy leader.
 
 use crate::links::Patience;
 use crate::retention::Retention;
 use base::Rng;
 use std::time::Duration;
 
-/// How far clocks may differ in speed, on which lease reads rest.
+/// The bound on clock drift that lease reads depend on.
 ///
-/// After a round that a quorum has answered, the voters elect nobody else for an election timeout,
-/// so the leader need not ask again. With a timeout of 1000 ms and a drift of 10 % it counts on 909
-/// ms: the voters' clocks may run so much faster than its own.
+/// After a quorum has acknowledged a heartbeat round, the voters elect no other leader for an
+/// election timeout, so the leader can serve reads without another round. With a timeout of 1000 ms
+/// and a drift of 10 %, the lease lasts 909 ms, because the voters' clocks may run that much
+/// faster.
 ///
-/// A read is stale if clocks differ by more than was stated, or if the process stands still between
-/// the engine's answer and the read itself, for example while its virtual machine is moved. Do not
-/// use leases where either can happen.
+/// A read can be stale if the clocks drift further, or if the process is paused between the
+/// engine's response and the read itself, for example during a VM migration. Do not use leases
+/// where either can happen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Lease {
     /// By how many percent the clock of one member may run faster than that of another.
     pub drift_percent: u32,
 }
 
-/// Times and sizes. Give all members the same ones.
+/// Timeouts and size limits. Use the same values on all members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Limits {
-    /// How long a silent leader is waited for: each follower draws a time between this and twice
-    /// this, so that they rarely stand for election at once. Default: 1 s.
+    /// How long a follower waits for a silent leader. Each follower draws a time between this and
+    /// twice this, so that they rarely stand for election simultaneously. Default: 1 s.
     ///
-    /// Take at least ten heartbeats, and more than the longest pause of a healthy process or disk.
-    /// If it is too short, such a pause ends a leadership; if it is long, writes stand still for
-    /// longer after a machine has died. A leader whose process ends is replaced sooner, since its
-    /// connections break. With leases it must be the same everywhere: a voter with a shorter one
-    /// breaks the lease.
+    /// Choose at least ten heartbeats, and more than the longest pause of a healthy process or
+    /// disk. If it is too short, such a pause deposes the leader; if it is long, writes stall for
+    /// longer after a machine fails. A leader whose process exits is replaced sooner, because its
+    /// connections break. With leases it must be the same on all members: a voter with a shorter
+    /// timeout breaks the lease.
     pub election_timeout: Duration,
-    /// How often a leader tells its followers that it is alive. Default: 100 ms.
+    /// The interval between a leader's heartbeats. Default: 100 ms.
     ///
-    /// Take several round trips, and at most a tenth of the election timeout. After a leader has
-    /// lost its connections the voters also stand for election half a heartbeat apart, so a
-    /// heartbeat shorter than two round trips splits votes, and a long one delays the next leader.
+    /// Choose several round trips, and at most a tenth of the election timeout. When a leader's
+    /// connections break, the voters stand for election half a heartbeat apart, so an interval
+    /// below two round trips splits votes, and a long one delays the next leader.
     pub heartbeat: Duration,
-    /// How long a member waits before it dials another one again; it draws a time between this and
-    /// twice this. Default: 100 ms. A follower without a connection learns nothing, so keep it
-    /// short.
+    /// The minimum delay before a member redials a peer; the actual delay is random, up to twice
+    /// this. Default: 100 ms. Keep it short, because a disconnected follower receives nothing.
     pub connect_retry: Duration,
-    /// How long a new connection may take until both sides have greeted. Default: 5 s. If it is
-    /// shorter than a round trip under load, members never connect; if it is long, strangers occupy
-    /// connections for as long.
+    /// The timeout for the greetings on a new connection. Default: 5 s. If it is shorter than a
+    /// round trip under load, members never connect; if it is long, unknown peers can hold
+    /// connections that long.
     pub opening: Duration,
-    /// How long nothing may come of a state that a member is receiving. Default: 10 s. After that
-    /// the connection is closed and the transfer starts from the beginning, so take more than the
-    /// longest pause of the sender's disk.
+    /// How long a snapshot transfer may stall. Default: 10 s. After that the receiver closes the
+    /// connection and the transfer restarts, so choose more than the longest pause of the sender's
+    /// disk.
     pub snapshot_patience: Duration,
     /// How many bytes of entries share one frame; a larger entry is sent alone. Default: 1 MiB.
     /// Must be well below `frame_size_max`.
@@ -67,24 +66,24 @@ pub struct Limits {
     /// The leader refuses proposals that do not fit. If a follower has a smaller limit than its
     /// leader, it closes the connection at the first larger entry, each time, and never catches up.
     pub frame_size_max: usize,
-    /// How many frames of entries a follower may be sent ahead of its answers. Default: 256. Together with
-    /// the next one it is the window: what it holds, divided by the time to an answer, bounds the
-    /// rate at which a follower is served.
+    /// The maximum number of unacknowledged frames of entries per follower. Default: 256. With
+    /// `inflight_bytes_max` it forms the window, whose size divided by the acknowledgement latency
+    /// bounds the replication rate.
     pub inflight_max: usize,
-    /// How many bytes of entries a follower may be sent ahead of its answers. Default: 64 MiB. So
-    /// much memory a slow follower can cost its leader; the last frame may go beyond it.
+    /// The maximum bytes of unacknowledged entries per follower. Default: 64 MiB. This is the
+    /// memory that a slow follower can cost its leader; the last frame may exceed it.
     pub inflight_bytes_max: usize,
-    /// How many bytes of items the leader takes before they are committed; beyond it proposals are
-    /// refused as [`Full`](broadcast::Refusal::Full), but never the only one. Default: no limit,
-    /// for hosts that bound their clients' requests themselves.
+    /// The maximum bytes of uncommitted items on the leader. Further proposals are refused as
+    /// [`Full`](broadcast::Refusal::Full), but a single item is always accepted. Default: no limit,
+    /// for hosts that apply their own backpressure.
     pub uncommitted_bytes_max: usize,
-    /// How many delivered entries stay in memory for followers that are behind. Default: 10 000.
+    /// How many delivered entries stay in memory for lagging followers. Default: 10 000.
     ///
-    /// A follower that needs an older one is sent the whole state. So take what is written while a
-    /// member restarts.
+    /// A follower that needs an older entry gets a snapshot, so choose at least the number of
+    /// entries written during a member's restart.
     pub recent_entries: usize,
-    /// How many bytes those entries may take. Default: 64 MiB. The limit that is reached first
-    /// counts. More stay while a member catches up: see [`Retention`].
+    /// The maximum bytes of those entries. Default: 64 MiB. The first limit reached applies. More
+    /// are kept while a member catches up: see [`Retention`].
     pub recent_bytes: usize,
 }
 
@@ -104,7 +103,7 @@ impl Limits {
         Retention::new(self.recent_entries, self.recent_bytes)
     }
 
-    /// What the connections need of it.
+    /// The limits that apply to connections.
     #[must_use]
     pub const fn patience(&self) -> Patience {
         let Limits { connect_retry, opening, frame_size_max, .. } = *self;

@@ -1,10 +1,10 @@
-//! Connections to the other members. Every member dials all others, and asks on the connection that
-//! it has dialled itself.
+//! Connections to the other members. Every member dials all others, and sends its requests on the
+//! connections that it dialled.
 //!
-//! So a pair of members has two connections, and needs no rule for which of two to keep. A
-//! connection begins with introductions, `Hello` and `Welcome`. It is closed, with a reason in the
-//! trace, if the other side belongs to another ensemble, speaks another version, is not the member
-//! that was expected, or sends what cannot be read.
+//! A pair of members therefore has two connections and needs no tie-breaking rule. A connection
+//! starts with introductions, `Hello` and `Welcome`. It is closed, with a reason in the trace, if
+//! the peer belongs to another ensemble, uses another protocol version, is not the expected member,
+//! or sends a malformed frame.
 
 mod greeting;
 mod members;
@@ -26,36 +26,36 @@ use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// The one port of a member: all messages between members go there.
+/// The port that carries all messages between members.
 pub const PEERS: Channel = Channel(0);
 /// How long a member waits before it retries a port that it could not bind.
 pub const LISTEN_RETRY: Duration = Duration::from_secs(1);
 
-/// The messages of an engine, two of which are greetings.
+/// The messages of an engine, including the two greetings.
 pub trait Message: Sized {
-    /// The version of all of them. Members with different ones refuse each other.
+    /// The protocol version. Members with different versions refuse each other.
     const VERSION: u16;
 
-    /// Appends it as a frame.
+    /// Appends the message as a frame.
     fn put(&self, out: &mut Vec<u8>);
 
-    /// Reads a frame.
+    /// Decodes a frame.
     ///
     /// # Errors
-    /// The reason, if it is no message.
+    /// If the frame is not a valid message.
     fn decode(frame: &Bytes) -> Result<Self, &'static str>;
 
-    /// Whether the member that dialled the connection sends it. From the other side it is a breach
-    /// of the protocol, and ends the connection.
+    /// Whether the dialling side sends this message. From the other side it is a protocol
+    /// violation, which closes the connection.
     fn is_asked(&self) -> bool;
 
-    /// The first message of the member that dials, to the one that it looks for.
+    /// The dialler's first message, addressed to the member that it expects.
     fn hello(greeting: Greeting, to: NodeId) -> Self;
 
-    /// The answer to that.
+    /// The response to [`Message::hello`].
     fn welcome(greeting: Greeting) -> Self;
 
-    /// What a greeting says, and whom a first one looks for; `None` for all other messages.
+    /// The content of a greeting, with the addressee of a `Hello`; `None` for all other messages.
     fn greeting(&self) -> Option<(Greeting, Option<NodeId>)>;
 
     /// Encodes the message as a frame of its own.
@@ -71,19 +71,18 @@ pub trait Message: Sized {
     }
 }
 
-/// How long members wait for each other, and what they take.
+/// The timeouts and the frame size limit of connections.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Patience {
-    /// How long a member waits before it dials another one again; it draws a time between this and
-    /// twice this.
+    /// The minimum delay before a member redials a peer; the actual delay is up to twice this.
     pub connect_retry: Duration,
-    /// How long a new connection may take until both sides have greeted.
+    /// The timeout for the greetings on a new connection.
     pub opening: Duration,
     /// The largest frame, in bytes.
     pub frame_size_max: usize,
 }
 
-/// The progress of a connection, from the call to the first message.
+/// The progress of a connection, from dialling to the first message.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 enum Stage {
     /// The host was asked to connect.
@@ -103,20 +102,20 @@ struct Link {
     stage: Stage,
     /// When this member began to dial, or the greeting began.
     since: Time,
-    /// Bytes that came and do not make a whole frame yet.
+    /// Received bytes that do not form a complete frame yet.
     inbound: Inbound,
-    /// Messages of the input that is being handled. They leave together at its end, or earlier if
-    /// the next one has another gate.
+    /// Messages produced by the current input. They are sent together at its end, or earlier if the
+    /// next message has a different gate.
     outgoing: Vec<u8>,
-    /// The journal record that must be durable before `outgoing` may leave.
+    /// The journal record that must be durable before `outgoing` is sent.
     gate: Lsn,
     /// The other side's latest introduction; older releases send none.
     peer: Option<Box<Introduction>>,
     /// Whether this member has introduced itself.
     has_introduced: bool,
-    /// Whether a control frame has come.
+    /// Whether a control frame has arrived.
     is_answered: bool,
-    /// Since when this connection is to be replaced by one with introductions.
+    /// When this connection was marked for replacement by one with introductions.
     retired: Option<Time>,
 }
 
@@ -124,7 +123,7 @@ struct Link {
 pub enum Next<M> {
     /// The member with this id sent a message.
     Message(NodeId, M),
-    /// The connection that this member dialled to that one is ready: it can be asked now.
+    /// The connection that this member dialled to that member is ready for requests.
     Ready(NodeId),
     /// A member that dialled this one has greeted, and its earlier connections are closed.
     Greeted,
@@ -132,7 +131,7 @@ pub enum Next<M> {
     Changed,
     /// The other member sent a note.
     Note(Note),
-    /// No whole frame has come yet.
+    /// No complete frame has arrived yet.
     Nothing,
     /// The connection must be closed, for this reason.
     Bad(String),
@@ -143,11 +142,11 @@ pub enum Next<M> {
 pub struct Links {
     me: NodeId,
     cluster: u64,
-    /// The history that greetings name: see [`Greeting::history`].
+    /// The history announced in greetings: see [`Greeting::history`].
     pub history: u64,
-    /// Addresses that count instead of those in the configuration, for members that have moved.
+    /// Addresses that override those in the configuration, for members that have moved.
     pub addresses: BTreeMap<NodeId, Addresses>,
-    /// This member's standing in its ensemble.
+    /// This member's admission state.
     pub admission: Admission,
     /// Members whose last greeting came without an introduction.
     old_callers: BTreeSet<NodeId>,
@@ -161,7 +160,7 @@ pub struct Links {
     has_dialled_all: bool,
     /// The log index of the configuration that the connections follow, and whether it is final.
     followed: Option<(u64, bool)>,
-    /// When members are dialled again that could not be reached, or whose connection broke.
+    /// When to redial the members that were unreachable or whose connection broke.
     retry: BTreeMap<NodeId, Time>,
     /// The number of the last connection that was dialled.
     numbers: u64,
@@ -199,7 +198,7 @@ impl Links {
         self.retry.clear();
     }
 
-    /// Dials every member that has no connection, unless its next trial is not due yet.
+    /// Dials every member that has no connection, unless its retry is not due yet.
     pub fn dial(&mut self, members: &Configuration, now: Time, out: &mut Vec<Output>) {
         self.retry.retain(|node, _| members.is_member(*node));
         let me = self.me;
@@ -219,14 +218,14 @@ impl Links {
         self.has_dialled_all = self.retry.is_empty();
     }
 
-    /// Whether [`Links::dial`] would do nothing for the same members as the last time.
+    /// Whether [`Links::dial`] would do nothing if called with the same members again.
     #[must_use]
     #[inline]
     pub fn has_dialled_all(&self) -> bool {
         self.has_dialled_all
     }
 
-    /// Where a member is dialled.
+    /// The addresses at which a member is dialled.
     pub fn addresses_of<'a>(
         &'a self,
         node: NodeId,
@@ -235,7 +234,7 @@ impl Links {
         self.addresses.get(&node).or_else(|| members.addresses(node))
     }
 
-    /// Closes the connections that were dialled to those that are no members any more.
+    /// Closes the dialled connections to nodes that are no longer members.
     pub fn leave(&mut self, members: &Configuration, out: &mut Vec<Output>) {
         // An empty member dials before it is added, to learn which ensemble it belongs to.
         let belongs = members.is_member(self.me) || self.admission.is_empty();
@@ -250,7 +249,7 @@ impl Links {
         self.links.insert(link, Link { node, stage, since, ..Link::default() });
     }
 
-    /// When the next member is to be dialled again, a greeting is late, or an ensemble is founded.
+    /// The time of the next redial, greeting timeout or founding.
     pub fn deadline(&self) -> Option<Time> {
         let opening = self.links.values().filter_map(|link| self.ends(link)).min();
         let retry = self.retry.values().min().copied();
@@ -271,8 +270,8 @@ impl Links {
         }
     }
 
-    /// A connection is gone. If it was ready, returns whose it was, and whether this member dialled
-    /// it; if so, it is dialled again later.
+    /// Handles a lost connection, and schedules a redial if this member had dialled it. If the
+    /// connection was ready, returns the peer and whether this member had dialled it.
     pub fn down(&mut self, id: LinkId, now: Time, rng: &mut Rng) -> Option<(NodeId, bool)> {
         let link = self.links.remove(&id)?;
         let node = link.node?;
@@ -294,7 +293,7 @@ impl Links {
         emit(trace::Ensemble::LinkRefused { link: id.0, peer: self.node(id), reason }, out);
     }
 
-    /// Closes a connection after all that was sent on it, and does not dial again.
+    /// Flushes and closes a connection, without a redial.
     fn close(&mut self, id: LinkId, out: &mut Vec<Output>) {
         self.flush(id, out);
         if let Some(node) = self.links.remove(&id).and_then(|link| link.node) {
@@ -305,7 +304,7 @@ impl Links {
         out.push(Output::Close { link: id });
     }
 
-    /// Takes bytes that came on a connection, cut anywhere.
+    /// Buffers received bytes, which may end anywhere in a frame.
     #[inline]
     pub fn push(&mut self, id: LinkId, bytes: Bytes) {
         if let Some(link) = self.links.get_mut(&id) {
@@ -313,7 +312,8 @@ impl Links {
         }
     }
 
-    /// Takes away the bytes behind the last message that was read: a state begins with them.
+    /// Removes the buffered bytes after the last decoded message, which are the start of a
+    /// snapshot.
     pub fn take_rest(&mut self, id: LinkId) -> Bytes {
         self.links.get_mut(&id).map(|link| link.inbound.take_rest()).unwrap_or_default()
     }
@@ -351,10 +351,10 @@ impl Links {
             return self.greeted(id, &message, now, &mut Effects { journal, out });
         };
         if message.is_asked() != id.is_accepted() {
-            return Next::Bad("it says what the other side says".to_owned());
+            return Next::Bad("the peer sent a message in the wrong direction".to_owned());
         }
         if message.greeting().is_some() {
-            return Next::Bad("it greets twice".to_owned());
+            return Next::Bad("the peer sent a second greeting".to_owned());
         }
         Next::Message(node, message)
     }
@@ -369,12 +369,12 @@ impl Links {
         self.links.get(&id)?.node
     }
 
-    /// The connection on which this member may ask `node`, if it is ready.
+    /// The ready connection that this member dialled to `node`.
     pub fn to(&self, node: NodeId) -> Option<LinkId> {
         self.dialled.get(&node).copied().filter(|link| self.is_ready(*link))
     }
 
-    /// A connection to `node` that is ready, whoever has dialled it: first the one of this member.
+    /// Any ready connection to `node`, preferring the one that this member dialled.
     pub fn either(&self, node: NodeId) -> Option<LinkId> {
         let accepted = || {
             let is_its = |(_, link): &(&LinkId, &Link)| {
@@ -391,15 +391,15 @@ impl Links {
         ready.filter_map(|(id, link)| Some((*id, link.node?)))
     }
 
-    /// Sends a message when the journal record `after` is durable. Messages with the same gate
-    /// share one frame of bytes until the input has been handled.
+    /// Sends a message once the journal record `after` is durable. Messages with the same gate are
+    /// batched until the input has been handled.
     pub fn send<M: Message>(&mut self, id: LinkId, message: &M, after: Lsn, out: &mut Vec<Output>) {
         if let Some(outgoing) = self.outgoing(id, after, out) {
             message.put(outgoing);
         }
     }
 
-    /// The buffer for frames that leave when `after` is durable.
+    /// The buffer for frames to send once `after` is durable.
     #[inline]
     fn outgoing(&mut self, id: LinkId, after: Lsn, out: &mut Vec<Output>) -> Option<&mut Vec<u8>> {
         let link = self.links.get_mut(&id)?;
@@ -411,21 +411,21 @@ impl Links {
         Some(&mut link.outgoing)
     }
 
-    /// Sends a frame that is encoded already, since several followers get the same.
+    /// Sends a frame that was encoded once for several followers.
     pub fn send_frame(&mut self, id: LinkId, frame: Bytes, after: Lsn, out: &mut Vec<Output>) {
         let Some(link) = self.links.get_mut(&id) else { return };
         flush(id, link, out);
         out.push(Output::Send { link: id, frame, after });
     }
 
-    /// Hands the host what is to be sent on this connection.
+    /// Hands the host the buffered messages of this connection.
     pub fn flush(&mut self, id: LinkId, out: &mut Vec<Output>) {
         if let Some(link) = self.links.get_mut(&id) {
             flush(id, link, out);
         }
     }
 
-    /// Hands the host what is to be sent on all connections.
+    /// Hands the host the buffered messages of all connections.
     #[inline]
     pub fn flush_all(&mut self, out: &mut Vec<Output>) {
         if std::mem::take(&mut self.is_unsent) {
@@ -453,5 +453,5 @@ fn flush(id: LinkId, link: &mut Link, out: &mut Vec<Output>) {
     }
 }
 
-/// Up to so many bytes are copied out of the buffer, so that its memory is used again.
+/// Batches up to this many bytes are copied out, so that the buffer can be reused.
 const COPIED_MAX: usize = 4096;

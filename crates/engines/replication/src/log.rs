@@ -1,6 +1,6 @@
-//! The log: entries without a gap, of which the oldest are compacted away. Each one has the term of
-//! the leader that wrote it, or whatever else the engine calls such a period: two logs that have an
-//! entry of the same index and term are the same up to there.
+//! The log: consecutive entries, of which the oldest are compacted away. Each entry has the term
+//! (or the engine's equivalent) of the leader that wrote it. Two logs with an entry of the same
+//! index and term are identical up to that entry.
 //!
 //! ```text
 //!            on the disk only      in memory
@@ -8,15 +8,14 @@
 //!              ^disk_base  ^base          ^committed     ^last
 //!                                         ^delivered
 //! ```
-//! Invariants: base <= delivered <= committed <= last. What is committed is never cut. What is not
-//! delivered, or not durable, stays in memory.
+//! Invariants: base <= delivered <= committed <= last. Committed entries are never truncated.
+//! Entries stay in memory until they are delivered and durable.
 //!
-//! Durability goes by record, not by index, because an index can be written more than once: if
-//! entry 7 is replaced while its first write is under way, the end of that write says nothing of
-//! the new entry 7. So each entry knows its journal record.
+//! Durability is tracked by journal record, because an index can be written more than once: if
+//! entry 7 is replaced while its first write is in flight, the completion of that write does not
+//! make the new entry 7 durable.
 //!
-//! The configuration in force is the last one in the log, committed or not (dissertation, section
-//! 4.1).
+//! The last configuration in the log is in force, committed or not (dissertation, section 4.1).
 
 mod comparing;
 mod entry;
@@ -34,7 +33,7 @@ use broadcast::{Base, Context, Items, Output, Record, Slot};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-/// A position in the log whose entry need not be there any more.
+/// A log position whose entry may already be compacted away.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 struct Mark {
     index: u64,
@@ -42,43 +41,42 @@ struct Mark {
     at: Zxid,
 }
 
-/// The log of one member; the picture above shows its indexes.
+/// The log of one member; the module documentation shows its indexes.
 #[derive(Clone, Debug, Hash)]
 pub struct Log {
-    /// The last entry that is not in memory: `entries` begins behind it.
+    /// The last entry that is not in memory: `entries` starts after it.
     base: Mark,
     entries: VecDeque<Entry>,
     /// The last entry that this member knows to be committed.
     committed: u64,
     /// The last entry that was given to the service, if it was an item.
     delivered: u64,
-    /// Bytes of the entries in memory that are delivered. They stay for followers that are behind.
+    /// Bytes of the delivered entries that stay in memory for lagging followers.
     delivered_bytes: usize,
-    /// How many those are, with each item of an entry counted.
+    /// The number of those entries, counting each item of a batch.
     delivered_weight: u64,
     /// Bytes of the entries that are not committed, which a leader bounds.
     uncommitted_bytes: usize,
-    /// Every configuration since the beginning of the log on the disk, by the entry that brought
-    /// it. The last is in force; the earlier ones are needed when entries are cut or a state is
-    /// sent.
+    /// Every configuration since the start of the log on disk, by the index that introduced it. The
+    /// last is in force; earlier ones are needed after a truncation and for sending a snapshot.
     configurations: VecDeque<(u64, Arc<Configuration>)>,
     /// The last entry before the log on the disk.
     disk_base: u64,
-    /// Later positions at which the log on the disk may begin once a stored state has reached them.
-    /// They are kept since the entries themselves are no longer in memory then.
+    /// Later positions that can become the base on disk once a checkpoint has reached them. They
+    /// are kept separately because the entries are no longer in memory by then.
     marks: Marks<Mark>,
     /// Which delivered entries stay in memory.
     pub retention: Retention,
     names: fn(&[u8]) -> Option<Configuration>,
 }
 
-/// What a member has at its start to make its log of, and the limits of what that keeps in memory.
+/// The inputs for recovering a log, and its retention limits.
 struct Parts {
     /// Where the log on the disk begins.
     base: Base,
-    /// The slots behind that, without a gap.
+    /// The slots after the base, without a gap.
     slots: Vec<Slot>,
-    /// Up to where the service's state goes.
+    /// The last zxid in the service's state.
     applied: Zxid,
     /// Which delivered entries stay in memory.
     retention: Retention,
@@ -86,22 +84,21 @@ struct Parts {
     names: fn(&[u8]) -> Option<Configuration>,
 }
 
-/// What the disk of a member holds of its log.
+/// A member's log as stored on disk.
 pub struct Stored {
-    /// Where the log may begin.
+    /// The candidates for the log's base.
     pub bases: Vec<Base>,
     /// The slots by index, without a gap.
     pub slots: Vec<Slot>,
-    /// Up to where the service's state goes.
+    /// The last zxid in the service's state.
     pub applied: Zxid,
 }
 
 impl Log {
-    /// The log with which a member starts. Without one on the disk it begins with the members
-    /// `initial`.
+    /// Opens the log at startup. If the disk has none, the log starts with the members `initial`.
     ///
     /// # Errors
-    /// If the slots do not follow one another, or something in them cannot be read.
+    /// If the slots are not consecutive or cannot be decoded.
     pub fn open(
         Stored { bases, slots, applied }: Stored,
         initial: &Configuration,
@@ -112,8 +109,7 @@ impl Log {
     ) -> Result<Log, String> {
         let InForce { base, slots, void } = in_force(bases, slots, applied);
         if let Some(from) = void {
-            // The old slots must go now: at the next start they would make new ones behind them
-            // void.
+            // Truncate the old slots now, or the next start would discard the new slots after them.
             journal.persist(Record::Cut { from }, out);
         }
         let base = base.unwrap_or_else(|| {
@@ -127,11 +123,11 @@ impl Log {
         Log::recover(Parts { base, slots, applied, retention: limits.retention(), names })
     }
 
-    /// The log that the disk holds. What the service's state holds was committed; of the entries
-    /// behind that only a leader can tell.
+    /// Recovers the log from disk. Entries in the service's state were committed; only a leader
+    /// knows whether later ones are.
     ///
     /// # Errors
-    /// If the slots do not follow one another, or something in them cannot be read.
+    /// If the slots are not consecutive or cannot be decoded.
     fn recover(parts: Parts) -> Result<Log, String> {
         let Parts { base, slots, applied, retention, names } = parts;
         let Base { index, period: term, at, configuration } = base;
@@ -153,7 +149,7 @@ impl Log {
         };
         for slot in slots {
             if slot.index != log.last_index() + 1 {
-                return Err(format!("slot {} behind {}", slot.index, log.last_index()));
+                return Err(format!("slot {} follows slot {}", slot.index, log.last_index()));
             }
             let entry =
                 Entry::of(&slot).map_err(|error| format!("slot {}: {error}", slot.index))?;
@@ -162,14 +158,14 @@ impl Log {
         if log.last_at() < applied {
             return Err(format!("the state is at {applied}, the log ends at {}", log.last_at()));
         }
-        // Several slots can have the state's zxid: the first is the item itself, and the no-ops and
-        // configurations behind it were perhaps never committed.
+        // Several slots can have the state's zxid. The first is the item itself; the no-ops and
+        // configurations after it may never have been committed.
         let held = log.entries.partition_point(|entry| entry.at < applied);
         if applied > at && held < log.entries.len() {
             let held = index + held as u64 + 1;
             log.commit(held);
-            // A state may end among the items of an entry. That one is delivered again, and the
-            // service passes over what it has.
+            // A state may end within a batch. That entry is delivered again, and the service skips
+            // the items that it already has.
             log.deliver_silently(held - u64::from(log.at(held) > applied));
         }
         Ok(log)
@@ -207,7 +203,7 @@ impl Log {
         self.uncommitted_bytes
     }
 
-    /// How many entries there are in memory up to this one, itself included.
+    /// The number of entries in memory up to and including this index.
     fn offset(&self, index: u64) -> usize {
         (index - self.base.index) as usize
     }
@@ -217,7 +213,7 @@ impl Log {
         self.entries.get(usize::try_from(offset).ok()?)
     }
 
-    /// The term of an entry; `None` if it is compacted away, or not there.
+    /// The term of an entry; `None` if it is compacted away or beyond the end.
     #[inline]
     pub fn term(&self, index: u64) -> Option<u64> {
         if index == self.base.index {
@@ -239,8 +235,8 @@ impl Log {
 
     /// The last entry that is durable on this member's disk.
     pub fn durable_index(&self, journal: &Persisted) -> u64 {
-        // Records are durable in their order, and all but the last ones are: the search begins
-        // there.
+        // Records become durable in order, and usually all but the last few are, so search from the
+        // end.
         let is_durable = |offset: usize| self.entries[offset].lsn <= journal.durable;
         let (mut high, mut reach) = (self.entries.len(), 1);
         while reach <= high && !is_durable(high - reach) {
@@ -255,10 +251,11 @@ impl Log {
         self.base.index + low as u64
     }
 
-    /// The configuration in force, and the entry that brought it.
+    /// The configuration in force, and the index that introduced it.
     #[inline]
     pub fn configuration(&self) -> (u64, &Arc<Configuration>) {
-        let (index, configuration) = self.configurations.back().expect("the base has one");
+        let (index, configuration) =
+            self.configurations.back().expect("the base has a configuration");
         (*index, configuration)
     }
 
@@ -273,8 +270,8 @@ impl Log {
         (self.names)(item)
     }
 
-    /// Whether a log that ends so is at least as new as this one: the later term wins, and in the
-    /// same term the longer log (dissertation, section 3.6.1).
+    /// Whether a log with this last term and index is at least as up to date as this one: the later
+    /// term wins, then the longer log (dissertation, section 3.6.1).
     pub fn is_up_to_date(&self, last_term: u64, last_index: u64) -> bool {
         (last_term, last_index) >= (self.last_term(), self.last_index())
     }
@@ -306,14 +303,14 @@ impl Log {
         self.push(entry);
     }
 
-    #[inline(always)] // it would be copied once more, and this is the path of every entry
+    #[inline(always)] // saves a copy of the entry on the hot path
     fn push(&mut self, entry: Entry) {
         let index = self.last_index() + 1;
         match &entry.payload {
             Payload::NoOp | Payload::Items(_) => {}
             Payload::Item(item) => {
                 let (_, now) = self.configuration();
-                // Proposers refuse a change while one is under way.
+                // Proposers refuse a reconfiguration while another is in progress.
                 if let Some(target) = (self.names)(item).filter(|_| !now.is_joint()) {
                     let next = Arc::new(now.enter(&target));
                     self.configurations.push_back((index, next));
@@ -327,9 +324,9 @@ impl Log {
         self.entries.push_back(entry);
     }
 
-    /// Removes every entry from this index on, and with them the configurations that they brought.
+    /// Truncates the log from this index on, including the configurations in those entries.
     pub fn cut(&mut self, from: u64, journal: &mut Persisted, out: &mut Vec<Output>) {
-        assert!(from > self.committed, "what is committed is never cut");
+        assert!(from > self.committed, "committed entries are never truncated");
         journal.persist(Record::Cut { from }, out);
         let kept = usize::try_from(from - self.base.index - 1).expect("in memory");
         let cut: usize = self.entries.drain(kept..).map(|entry| entry.payload.len()).sum();
@@ -339,9 +336,9 @@ impl Log {
 
     /// Notes that everything up to this entry is committed. The log must hold it.
     pub fn commit(&mut self, upto: u64) {
-        assert!(upto <= self.last_index(), "only what is there is committed");
+        assert!(upto <= self.last_index(), "only entries in the log can be committed");
         if self.committed < upto {
-            // They are in memory until they are delivered.
+            // Entries stay in memory until they are delivered.
             let newly = self.offset(self.committed)..self.offset(upto);
             let bytes: usize = self.entries.range(newly).map(|entry| entry.payload.len()).sum();
             self.uncommitted_bytes -= bytes;
@@ -349,8 +346,8 @@ impl Log {
         }
     }
 
-    /// Gives the service what is committed and not delivered yet. An item still waits for its own
-    /// record: a quorum of the others may have it before this member's disk does.
+    /// Delivers the newly committed entries. Each item is still gated on its own journal record,
+    /// because a quorum of other members may have stored it before this member has.
     pub fn deliver(&mut self, journal: &Persisted, out: &mut Vec<Output>) {
         let due = self.offset(self.delivered)..self.offset(self.committed);
         self.delivered = self.committed;
@@ -381,8 +378,7 @@ impl Log {
         }
     }
 
-    /// The service is told no outcome of what it has proposed and what is not delivered yet: when
-    /// this member stops leading, that is unknown.
+    /// Stops reporting outcomes for undelivered proposals, which a former leader cannot know.
     pub fn forget_contexts(&mut self) {
         let delivered = (self.delivered - self.base.index) as usize;
         self.entries.range_mut(delivered..).for_each(|entry| entry.context = None);
@@ -409,8 +405,8 @@ impl Log {
         }
     }
 
-    /// The service has stored its state up to this zxid, so the log on the disk may begin at the
-    /// last mark that the state covers.
+    /// The service has checkpointed its state up to this zxid, so the log on disk may start at the
+    /// last mark that the checkpoint covers.
     pub fn checkpointed(&mut self, at: Zxid, journal: &mut Persisted, out: &mut Vec<Output>) {
         let Some(mark) = self.marks.take_reached(|mark| mark.at <= at) else { return };
         let configuration = Arc::clone(self.configuration_at(mark.index));
@@ -421,16 +417,17 @@ impl Log {
         }
     }
 
-    /// Where the log goes on behind this member's state, if that is sent to a follower now: at the
-    /// last entry that is delivered and durable, since the service may have applied no more.
+    /// The log base for a snapshot that is sent now: the last entry that is delivered and durable,
+    /// because the service may not have applied more.
     pub fn sendable(&self, journal: &Persisted) -> (u64, u64, Zxid, Arc<Configuration>) {
         let index = self.delivered.min(self.durable_index(journal));
-        let term = self.term(index).expect("what is delivered and not durable is in memory");
+        let term =
+            self.term(index).expect("delivered entries stay in memory until they are durable");
         (index, term, self.at(index), Arc::clone(self.configuration_at(index)))
     }
 
-    /// Writes where the log will begin once the state that is coming is durable. Until then the old
-    /// log counts, so a crash leaves either the old log and state or the new ones.
+    /// Records the log base of an incoming snapshot. The old log stays valid until the snapshot is
+    /// durable, so a crash leaves either the old log and state or the new ones.
     pub fn announce(
         (index, term, at): (u64, u64, Zxid),
         configuration: &Configuration,
@@ -440,7 +437,7 @@ impl Log {
         journal.persist(Record::Announced(base_of(Mark { index, term, at }, configuration)), out);
     }
 
-    /// The state from the leader is installed: the log begins anew behind it, and is empty.
+    /// Restarts with an empty log after the leader's snapshot is installed.
     pub fn restart(
         &mut self,
         (index, term, at): (u64, u64, Zxid),
@@ -448,9 +445,10 @@ impl Log {
         journal: &mut Persisted,
         out: &mut Vec<Output>,
     ) {
-        assert!(index >= self.committed, "a state never goes back");
+        assert!(index >= self.committed, "a snapshot never moves the log backwards");
         if self.last_index() > index {
-            // The journal keeps what goes on from the state, and the leader will send it again.
+            // The journal would keep the entries after the snapshot, but the leader will retransmit
+            // them.
             journal.persist(Record::Cut { from: index + 1 }, out);
         }
         self.base = Mark { index, term, at };
@@ -492,9 +490,9 @@ fn base_of(mark: Mark, configuration: &Configuration) -> Base {
     Base { index, period, at, configuration: bytes.into() }
 }
 
-/// Room for so many entries stays when a member has caught up; the rest is given back.
+/// Capacity for this many entries is kept after a member has caught up; the rest is freed.
 const SPARE_ENTRIES: usize = 1 << 15;
-/// A mark is kept for every so many entries: so much more than needed may stay on the disk.
+/// The interval between marks, in entries. Up to this many obsolete entries may stay on disk.
 const MARK_EVERY: u64 = 1024;
 
 #[cfg(test)]

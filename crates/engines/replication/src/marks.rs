@@ -1,10 +1,10 @@
-//! Remembers positions at which the log on the disk may begin once a stored state has reached them.
+//! Positions that can become the log's base on disk once a checkpoint has reached them.
 //!
-//! They are needed because the entries themselves are no longer in memory by then.
+//! They are kept separately because the entries are no longer in memory by then.
 
 use std::collections::VecDeque;
 
-/// Positions in their order.
+/// Positions in ascending order.
 #[derive(Clone, Debug, Hash)]
 pub struct Marks<M> {
     marks: VecDeque<M>,
@@ -17,8 +17,8 @@ impl<M> Default for Marks<M> {
 }
 
 impl<M> Marks<M> {
-    /// Remembers a position behind all others. When there are too many, every other one is dropped:
-    /// then a little more than needed stays on the disk.
+    /// Appends a position. If there are too many, every second one is dropped, so that slightly
+    /// more than necessary stays on disk.
     pub fn push(&mut self, mark: M) {
         self.marks.push_back(mark);
         if self.marks.len() > MARKS_MAX {
@@ -42,13 +42,13 @@ impl<M> Marks<M> {
         self.marks.drain(..reached).next_back()
     }
 
-    /// Forgets all.
+    /// Removes all marks.
     pub fn clear(&mut self) {
         self.marks.clear();
     }
 }
 
-/// So many marks are kept.
+/// The maximum number of marks.
 const MARKS_MAX: usize = 1024;
 
 #[cfg(test)]

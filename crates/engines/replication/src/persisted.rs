@@ -1,10 +1,10 @@
-//! Numbers the records of a member's journal.
+//! The sequence numbers of a member's journal, and the register that names its history.
 
 use base::Lsn;
 use broadcast::{Output, Record};
 
-/// Numbers the records of this member's journal, from 1, and knows up to which they are durable.
-/// The host makes them durable in their order.
+/// Numbers the journal records from 1 and tracks which are durable. The host makes them durable in
+/// order.
 #[derive(Clone, Copy, Debug, Default, Hash)]
 pub struct Persisted {
     /// The last record that was given to the host.

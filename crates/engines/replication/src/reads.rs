@@ -1,19 +1,19 @@
-//! When a read may run that must see everything that was committed, or even proposed, before it.
+//! Read index and leases: when a read may run that must see all earlier commits or proposals.
 //!
-//! A linearizable read notes the commit index when it arrives. Then a round of heartbeats must be
-//! answered by a quorum: so no other leader can have committed more before the read arrived. The
-//! read may run where the noted index is applied.
+//! A linearizable read records the commit index when it arrives. A quorum must then acknowledge a
+//! heartbeat round, which proves that no other leader had committed more. The read may run on any
+//! member that has applied the recorded index.
 //!
 //! ```text
 //! commit index is 7 | a read arrives: notes 7, begins round 12
 //!                   | two more arrive: note 7, and wait for round 13, which they share
 //! a quorum answers round 12: the first may run once entry 7 is applied; round 13 begins
 //! ```
-//! - A new leader first commits an entry of its own, since it does not know before what earlier
-//!   leaders have committed.
-//! - A read that must see what was *proposed* waits until that is committed, and is linearizable
-//!   then.
-//! - With a lease there is no round: for so long after the last one the voters elect nobody else.
+//! - A new leader first commits an entry of its own, because until then it does not know what
+//!   earlier leaders have committed.
+//! - A read that must see earlier *proposals* waits until they are committed, and then proceeds as
+//!   a linearizable read.
+//! - A lease replaces the round: while it lasts, the voters elect no other leader.
 //!
 //! Source: Ongaro, "Consensus: bridging theory and practice", 2014, section 6.4.
 
@@ -24,15 +24,14 @@ use broadcast::{Context, LinkId, Output, ReadLevel};
 use std::collections::VecDeque;
 use std::time::Duration;
 
-/// The reads that are not answered yet, each in the queue of what it waits for, and the rounds of
-/// heartbeats. Invariant: answered <= round, and each queue is in the
-/// order in which it will empty.
+/// A leader's pending reads, queued by what they wait for, and its heartbeat rounds.
+/// Invariant: answered <= round, and each queue is in completion order.
 #[derive(Clone, Debug, Default, Hash)]
 pub struct Reads {
     /// Linearizable reads that wait until an entry of this leader is committed.
     early: VecDeque<Reader>,
-    /// Reads that must see what was proposed: they wait until this index is committed, and are then
-    /// linearizable ones.
+    /// Reads that must see earlier proposals. They wait until this index is committed, and then
+    /// proceed as linearizable reads.
     proposed: VecDeque<(Reader, u64)>,
     /// Linearizable reads that wait until a quorum has answered this round, with the zxid that was
     /// committed when they arrived.
@@ -41,8 +40,8 @@ pub struct Reads {
     ready: Vec<(Reader, Zxid)>,
     /// The last round that was sent; each heartbeat is one.
     round: u64,
-    /// The last round that was sent because reads waited for it. The next such one begins when this
-    /// is answered, so that reads under load share rounds.
+    /// The last round that was sent for pending reads. The next such round starts only when this
+    /// one is acknowledged, so that reads share rounds under load.
     for_reads: u64,
     /// The last round that a quorum has answered.
     answered: u64,
@@ -52,16 +51,16 @@ pub struct Reads {
     began: VecDeque<(u64, Time)>,
 }
 
-/// What the leader knows when it looks at its reads.
+/// The leader's commit position and lease, against which reads are evaluated.
 #[derive(Clone, Copy, Debug)]
 pub struct Standing {
     /// The last index that is committed.
     pub committed: u64,
-    /// The zxid up to there.
+    /// The zxid at that index.
     pub at: Zxid,
     /// The leader's own first entry.
     pub first: u64,
-    /// How long a lease lasts from the beginning of its round, if the leader may count on one.
+    /// How long a lease lasts from the start of its round, if the leader may use one.
     pub lease: Option<Duration>,
 }
 
@@ -133,7 +132,7 @@ impl ReadIndex {
 }
 
 impl Reads {
-    /// A round of heartbeats is sent; returns its number.
+    /// Starts a heartbeat round and returns its number.
     #[inline]
     pub fn begin_round(&mut self, now: Time) -> u64 {
         self.round += 1;
@@ -151,33 +150,33 @@ impl Reads {
         self.round
     }
 
-    /// Takes a read that must see all that is proposed, which is everything up to this index.
-    pub fn ask_behind(&mut self, asker: Reader, index: u64) {
-        self.proposed.push_back((asker, index));
+    /// Queues a read that must see all proposals up to this index.
+    pub fn ask_behind(&mut self, reader: Reader, index: u64) {
+        self.proposed.push_back((reader, index));
     }
 
     /// Takes a linearizable read. With a lease it is confirmed at once.
-    pub fn ask(&mut self, asker: Reader, standing: &Standing, now: Time) {
+    pub fn ask(&mut self, reader: Reader, standing: &Standing, now: Time) {
         if standing.committed < standing.first {
-            return self.early.push_back(asker);
+            return self.early.push_back(reader);
         }
         let holds = |began: Time| standing.lease.is_some_and(|lasts| now.since(began) < lasts);
         if self.confirmed.is_some_and(holds) {
-            return self.ready.push((asker, standing.at));
+            return self.ready.push((reader, standing.at));
         }
-        self.rounds.push_back((asker, standing.at, self.round + 1));
+        self.rounds.push_back((reader, standing.at, self.round + 1));
     }
 
-    /// Lets reads go on that waited for something to be committed.
+    /// Advances the reads that waited for a commit.
     pub fn settle(&mut self, standing: &Standing, now: Time) {
         if standing.committed >= standing.first {
-            for asker in std::mem::take(&mut self.early) {
-                self.ask(asker, standing, now);
+            for reader in std::mem::take(&mut self.early) {
+                self.ask(reader, standing, now);
             }
         }
         let committed = standing.committed;
-        while let Some((asker, _)) = self.proposed.pop_front_if(|(_, index)| *index <= committed) {
-            self.ask(asker, standing, now);
+        while let Some((reader, _)) = self.proposed.pop_front_if(|(_, index)| *index <= committed) {
+            self.ask(reader, standing, now);
         }
     }
 
@@ -188,7 +187,7 @@ impl Reads {
         self.is_idle() && self.early.is_empty() && self.proposed.is_empty()
     }
 
-    /// Whether nobody waits for an answer to a round.
+    /// Whether no round is outstanding and no read waits for one.
     #[must_use]
     #[inline]
     pub fn is_idle(&self) -> bool {
@@ -202,10 +201,10 @@ impl Reads {
         while let Some((_, began)) = self.began.pop_front_if(|(round, _)| *round <= answered) {
             self.confirmed = Some(began);
         }
-        while let Some((asker, at, _)) =
+        while let Some((reader, at, _)) =
             self.rounds.pop_front_if(|(_, _, round)| *round <= answered)
         {
-            self.ready.push((asker, at));
+            self.ready.push((reader, at));
         }
     }
 
@@ -215,8 +214,8 @@ impl Reads {
         links: &mut Links,
         out: &mut Vec<Output>,
     ) {
-        for (asker, at) in self.ready.drain(..) {
-            match asker {
+        for (reader, at) in self.ready.drain(..) {
+            match reader {
                 Reader::Local(context) => out.push(Output::ReadReady { context, at_least: at }),
                 Reader::Remote(link, number) => {
                     let response = ReadIndex::Response { number, at: Some(at) };
@@ -226,8 +225,8 @@ impl Reads {
         }
     }
 
-    /// Whether a round must begin now for the reads that wait. It is then to be sent, and the next
-    /// one for reads waits for its answer.
+    /// Whether pending reads need a new round now. If so the caller must send it, and the next
+    /// round for reads waits for its acknowledgement.
     #[inline]
     pub fn wants_round(&mut self) -> bool {
         let waits = self.rounds.back().is_some_and(|(_, _, round)| *round > self.round);
@@ -239,5 +238,5 @@ impl Reads {
     }
 }
 
-/// The beginnings of so many rounds are remembered: the lease of an older one would be over.
+/// How many round start times are kept. The lease of an older round would have expired.
 const ROUNDS_MAX: usize = 1024;

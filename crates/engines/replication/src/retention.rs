@@ -1,18 +1,20 @@
-//! Which delivered entries a log keeps in memory for members that are behind.
+//! Which delivered entries a log keeps in memory for lagging members.
 //!
-//! A member that takes a state needs all entries that are written meanwhile. A busy ensemble writes more
-//! than the usual number in that time: if they were dropped, the member would take state after state and
-//! never serve.
+//! A member that receives a snapshot needs all entries written in the meantime. On a busy ensemble
+//! these exceed the normal limit; if they were dropped, the member would receive one snapshot after
+//! another and never serve.
 
-/// The limits of [`Limits`](crate::Limits) for delivered entries, and who needs more.
+/// The [`Limits`](crate::Limits) for delivered entries, and the exception for a member that is
+/// catching up.
 #[derive(Clone, Copy, Debug, Hash)]
 pub struct Retention {
     /// How many entries stay.
     pub entries: usize,
     /// How many bytes they may take.
     pub bytes: usize,
-    /// A member that catches up needs the entries behind this one. They stay, however many they are, up
-    /// to four times `bytes`. The log resets this with each delivery, so no role leaves it set.
+    /// A member that is catching up needs the entries after this index. They are kept regardless of
+    /// their number, up to four times `bytes`. The log resets this on each delivery, so it never
+    /// outlives a role.
     pub needed_behind: Option<u64>,
 }
 
@@ -23,8 +25,8 @@ impl Retention {
         Retention { entries, bytes, needed_behind: None }
     }
 
-    /// Whether the entries up to `last` may go. `rest` delivered ones follow them, and all delivered ones
-    /// have so many `bytes`.
+    /// Whether the entries up to `last` may be dropped. `rest` delivered entries follow them, and
+    /// all delivered entries total `bytes`.
     #[must_use]
     #[inline]
     pub fn lets_go(&self, last: u64, rest: u64, bytes: usize) -> bool {

@@ -1,5 +1,5 @@
-//! Says when a search for a leader has lasted long enough to be reported to operators: at first after
-//! a while, then each time it has lasted twice as long.
+//! Decides when a long search for a leader is reported to operators: first after a quiet period,
+//! then each time its duration has doubled.
 
 use base::Time;
 use std::time::Duration;
@@ -8,24 +8,24 @@ use std::time::Duration;
 #[derive(Clone, Copy, Debug, Hash)]
 pub struct Search {
     since: Time,
-    /// How long it must have lasted before it is reported again.
-    says_at: Duration,
+    /// The duration at which the search is next reported.
+    reports_at: Duration,
 }
 
 impl Search {
     /// A search that begins now, and is reported for the first time after `quiet`.
     #[must_use]
     pub fn new(now: Time, quiet: Duration) -> Search {
-        Search { since: now, says_at: quiet }
+        Search { since: now, reports_at: quiet }
     }
 
-    /// How long it has lasted, if that is to be reported now.
+    /// The duration of the search, if a report is due.
     pub fn is_due(&mut self, now: Time) -> Option<Duration> {
         let lasts = now.since(self.since);
-        if lasts < self.says_at {
+        if lasts < self.reports_at {
             return None;
         }
-        self.says_at = lasts * 2;
+        self.reports_at = lasts * 2;
         Some(lasts)
     }
 

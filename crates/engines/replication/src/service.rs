@@ -11,10 +11,10 @@
 //! Invariant: the service is a replica only while the member follows a leader on one connection.
 //! Messages on a lost connection are lost too, and the service learns that from the new view.
 
+use crate::catch_up::CatchUp;
 use crate::links::{Links, Message};
 use crate::outputs::{emit, reject};
 use crate::reads::{ReadIndex, Reader};
-use crate::whole::Whole;
 use base::{Lsn, NodeId, Zxid};
 use broadcast::{Context, LinkId, Output, ReadLevel, Refusal, View};
 use bytes::Bytes;
@@ -44,7 +44,7 @@ struct Following {
     answers: VecDeque<(u64, Bytes)>,
     /// Whether this leader has sent a snapshot.
     has_fetched: bool,
-    whole: Whole,
+    catch_up: CatchUp,
 }
 
 impl Default for Service {
@@ -158,12 +158,12 @@ impl Service {
     /// Records a commit index from the leader. The first one is the target for catching up.
     #[inline]
     pub fn note_commit(&mut self, commit: u64) {
-        self.following.whole.says(commit);
+        self.following.catch_up.note_commit(commit);
     }
 
     /// Records a heartbeat from the leader. On a `beat` a replica is asked for its response.
     pub fn heartbeat(&mut self, beat: bool, out: &mut Vec<Output>) {
-        self.following.whole.heartbeat();
+        self.following.catch_up.heartbeat();
         if let Some(link) = self.primary_link().filter(|_| beat) {
             out.push(Output::HeartbeatDue { link });
         }
@@ -173,7 +173,7 @@ impl Service {
     pub fn snapshot_installed(&mut self, link: LinkId) -> bool {
         let is_from_leader = self.follows(link);
         if is_from_leader {
-            (self.following.has_fetched, self.following.whole) = (true, Whole::Fetched);
+            (self.following.has_fetched, self.following.catch_up) = (true, CatchUp::Fetched);
         }
         is_from_leader
     }
@@ -187,12 +187,12 @@ impl Service {
         gate: Lsn,
         out: &mut Vec<Output>,
     ) -> bool {
-        if let (Whole::Fetched, Some((_, link))) = (self.following.whole, self.leader()) {
+        if let (CatchUp::Fetched, Some((_, link))) = (self.following.catch_up, self.leader()) {
             let request = self.next_read(ReadLevel::Linearizable);
             links.send(link, &M::from(request), gate, out);
-            self.following.whole = Whole::Asked(self.reads_sent);
+            self.following.catch_up = CatchUp::Asked(self.reads_sent);
         }
-        self.following.whole.is_reached(committed, at)
+        self.following.catch_up.is_reached(committed, at)
     }
 
     /// Lets the service of a follower that has caught up serve as a replica.
@@ -255,7 +255,7 @@ impl Service {
         at: Option<Zxid>,
         out: &mut Vec<Output>,
     ) {
-        if !self.follows(link) || self.following.whole.answered(number, at) {
+        if !self.follows(link) || self.following.catch_up.answered(number, at) {
             return;
         }
         let Some(context) = self.following.reads.remove(&number) else { return };

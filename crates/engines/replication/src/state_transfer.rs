@@ -21,7 +21,8 @@ struct Fetch<B> {
     base: B,
     /// When bytes of the snapshot last arrived.
     progressed_at: Time,
-    /// Whether all bytes have arrived. The snapshot is then installed even if the connection breaks.
+    /// Whether all bytes have arrived. The snapshot is then installed even if the connection
+    /// breaks.
     is_complete: bool,
 }
 
@@ -91,7 +92,7 @@ impl<B> Fetching<B> {
         let Some(fetch) = self.on(link) else { return false };
         if fetch.is_complete {
             let reason = format!(
-                "the state that came could not be stored: {reason}. Mend the disk, and start again"
+                "cannot store the received snapshot: {reason}; repair the disk and restart"
             );
             out.push(Output::Fatal { reason });
         }

@@ -1,8 +1,8 @@
-//! The window of a follower: what a leader has sent ahead of its answers.
+//! Flow control: the frames that a leader has in flight to one follower.
 
 use std::collections::VecDeque;
 
-/// Frames that are not answered yet, oldest first: the last index in each, and its bytes.
+/// Unacknowledged frames, oldest first, each with its last index and its size in bytes.
 #[derive(Clone, Debug, Default, Hash)]
 pub struct Window {
     frames: VecDeque<(u64, usize)>,
@@ -10,26 +10,26 @@ pub struct Window {
 }
 
 impl Window {
-    /// Whether another frame may be sent. The last one may go beyond the limit of bytes.
+    /// Whether another frame may be sent. The last frame may exceed the byte limit.
     #[must_use]
     pub fn has_room(&self, (frames, bytes): (usize, usize)) -> bool {
         self.frames.len() < frames && self.bytes < bytes
     }
 
-    /// A frame was sent whose last entry is `last`, with so many bytes of entries.
+    /// Records a sent frame with its last index and the bytes of its entries.
     pub fn sent(&mut self, last: u64, bytes: usize) {
         self.frames.push_back((last, bytes));
         self.bytes += bytes;
     }
 
-    /// Everything up to this entry is answered.
+    /// Releases the frames that are acknowledged up to this index.
     pub fn answered(&mut self, upto: u64) {
         while let Some((_, bytes)) = self.frames.pop_front_if(|(last, _)| *last <= upto) {
             self.bytes -= bytes;
         }
     }
 
-    /// Nothing is on its way any more.
+    /// Forgets all frames in flight.
     pub fn clear(&mut self) {
         *self = Window::default();
     }

@@ -1,9 +1,9 @@
-//! Adapts the engines to the member. Each has a module here, and [`EngineConfig`] chooses one.
+//! Adapts the engines to the member. Each has a module here, and [`EngineConfig`] selects one.
 //!
-//! A member gives its engine inputs and performs its outputs, as [`broadcast`]'s contract says.
-//! What else it needs to know, such as the members or the leader, it asks through [`MemberEngine`].
-//! To add an engine, write a module that implements [`StartEngine`] for its configuration, and add
-//! an arm to [`EngineConfig::start`].
+//! A member passes inputs to its engine and performs the outputs, according to the [`broadcast`]
+//! contract. It queries everything else, such as the members or the leader, through
+//! [`MemberEngine`]. To add an engine, write a module that implements [`StartEngine`] for its
+//! configuration, and add an arm to [`EngineConfig::start`].
 
 mod elected;
 mod in_force;
@@ -33,7 +33,7 @@ pub use totem::TotemConfig;
 /// The engine of a member, with its configuration.
 #[derive(Clone, Debug)]
 pub enum EngineConfig {
-    /// A server alone.
+    /// A standalone server.
     Solo,
     /// ZooKeeper's atomic broadcast.
     Zab(Box<::zab::Config>),
@@ -65,76 +65,74 @@ impl EngineConfig {
 
 /// An engine's configuration, from which the engine starts.
 pub trait StartEngine: fmt::Debug + Send + Sync {
-    /// Starts the engine on what is durable.
+    /// Starts the engine from its durable state.
     ///
     /// # Errors
-    /// If the engine cannot go on with that.
+    /// If the engine cannot recover from that state.
     fn start(&self, beginning: Beginning<'_>) -> Result<Box<dyn MemberEngine>, RecoverError>;
 }
 
-/// What an engine starts with. Which parts it needs depends on what it keeps on the disk
+/// An engine's startup inputs. The fields that it needs depend on its storage
 /// ([`broadcast::Store`]).
 #[allow(missing_debug_implementations)]
 pub struct Beginning<'a> {
     /// The tree that the member starts on.
     pub tree: &'a Tree,
-    /// Over a transaction log: the largest epoch that the member promised to follow.
+    /// With a transaction log: the largest epoch that the member promised to follow.
     pub accepted_epoch: i64,
-    /// Over a transaction log: the epoch whose initial history the member has.
+    /// With a transaction log: the epoch whose initial history the member has.
     pub current_epoch: i64,
-    /// Over a transaction log: its last entries, without a gap.
+    /// With a transaction log: its last entries, without a gap.
     pub recent: Vec<(Zxid, Item)>,
-    /// Over a transaction log: whether the log is lost, and with it what the member promised.
+    /// With a transaction log: whether the log is lost, and with it the member's promises.
     pub is_lost: bool,
-    /// Over a journal: everything that the engine kept there.
+    /// With a journal: everything that the engine stored there.
     pub log: Log,
-    /// Whether members can change while they run; else their configuration files alone count.
+    /// Whether dynamic reconfiguration is enabled; otherwise only the configuration files count.
     pub reconfig_enabled: bool,
     /// Randomness, for election time-outs for example.
     pub rng: &'a mut Rng,
-    /// The time.
+    /// The current time.
     pub now: Time,
-    /// Takes the first outputs.
+    /// Receives the first outputs.
     pub out: &'a mut Vec<Output>,
 }
 
-/// A running engine, and what a member asks it beside the contract. The default answers are those
-/// of a server alone.
+/// A running engine, with the queries that a member needs beyond the contract. The defaults are
+/// those of a standalone server.
 pub trait MemberEngine:
     Machine<Input = broadcast::Input, Output = Output> + fmt::Debug + Send
 {
-    /// What it puts into its order. [`Order::Requests`] says what the service needs then, and what
-    /// more of this trait counts.
+    /// Whether the engine orders transactions or requests. [`Order::Requests`] documents what the
+    /// service then needs, and which further methods of this trait apply.
     fn order(&self) -> Order {
         Order::Transactions
     }
 
-    /// Over an engine that orders requests: whether this member sees to what the time brings, for
-    /// all. It ends silent sessions, and deletes nodes that have had their time. One member of a
-    /// component does, for example the one with the least number, and its engine asks all others for
-    /// signs of life ([`Output::HeartbeatDue`]), several times in a tick. If two do for a moment, no
-    /// harm is done but that a session may end too early.
+    /// For an engine that orders requests: whether this member expires sessions and TTL nodes for
+    /// the ensemble. One member per component does, for example the one with the lowest id, and its
+    /// engine polls the others for session activity ([`Output::HeartbeatDue`]) several times per
+    /// tick. If two members do so briefly, the only harm is that a session may expire early.
     fn keeps_time(&self) -> bool {
         true
     }
 
-    /// Over an engine that orders requests: a request has changed the members, and this member has
-    /// applied it. Every member is told so, of each change once, in the order of the changes. The engine
-    /// may have delivered later entries by then.
+    /// For an engine that orders requests: this member has applied a reconfiguration request. Every
+    /// member gets this call once per reconfiguration, in order. The engine may already have
+    /// delivered later entries.
     ///
-    /// After a start, or when another member's state has come, the tree says which members count
-    /// ([`shown`]).
+    /// After a start or a snapshot, the tree determines the members ([`shown`]).
     fn reconfigured(&mut self, members: &Membership) {
         let _ = members;
     }
 
-    /// Over an engine that orders requests: whether the members that decide are those that the last
-    /// change has named. Only then its client gets the answer.
+    /// For an engine that orders requests: whether the last reconfiguration has taken effect. Its
+    /// client gets the response only then.
     fn has_reconfigured(&self) -> bool {
         true
     }
 
-    /// Over an engine that orders requests: this member has applied everything up to `at`.
+    /// For an engine that orders requests: this member has applied everything up to `at`.
     fn applied(&mut self, now: Time, at: Zxid, out: &mut Vec<Output>) {
         let _ = (now, at, out);
     }
@@ -144,26 +142,26 @@ pub trait MemberEngine:
         record.entries().for_each(|(at, item)| take(at, item));
     }
 
-    /// What a change of the members is checked against; `None` unless this member leads an
-    /// ensemble. Not asked of an engine that orders requests: there the configuration in force and the
-    /// order decide.
+    /// The membership against which a reconfiguration is validated; `None` unless this member leads
+    /// an ensemble. Not called on an engine that orders requests, where the current configuration
+    /// and the order decide.
     fn members(&self) -> Option<Members> {
         None
     }
 
-    /// The oracle of two servers has said whether this one may go on without the other. Only for
-    /// engines that have one ([`broadcast::Capabilities::has_oracle`]).
+    /// The oracle of a two-server ensemble has decided whether this server may continue alone. Only
+    /// for engines with an oracle ([`broadcast::Capabilities::has_oracle`]).
     fn oracle_says(&mut self, now: Time, may_go_on: bool, out: &mut Vec<Output>) {
         let _ = (now, may_go_on, out);
     }
 
-    /// The configuration in force; `None` for a server alone.
+    /// The configuration in force; `None` for a standalone server.
     fn configuration(&self) -> Option<&Membership> {
         None
     }
 
     /// Returns a configuration that was decided since the last call. Only for engines that do not
-    /// write it to a text of their own.
+    /// write the configuration file themselves.
     fn take_changed(&mut self) -> Option<Membership> {
         None
     }
@@ -173,22 +171,23 @@ pub trait MemberEngine:
         false
     }
 
-    /// Sets what this member's configuration file says, for comparison with the other members'.
+    /// Sets the content of this member's configuration file, for comparison with its peers'.
     fn set_file(&mut self, members: &Membership, settings: Vec<String>, out: &mut Vec<Output>) {
         let _ = (members, settings, out);
     }
 
-    /// The member's standing in its ensemble; `None` for engines whose members do not compare that.
+    /// The member's admission state and configuration differences; `None` if the engine has
+    /// neither.
     fn relations(&self) -> Option<replication::Relations> {
         None
     }
 
-    /// Notes that another tree has replaced this one's: of another member, or a restored one.
+    /// The tree was replaced by another member's snapshot or by a restore.
     fn replaced(&mut self, tree: &Tree) {
         let _ = tree;
     }
 
-    /// What a ring of members has counted; `None` for another engine.
+    /// The metrics of Totem's ring; `None` for other engines.
     fn ring(&self) -> Option<::totem::Figures> {
         None
     }
@@ -203,24 +202,24 @@ pub trait MemberEngine:
         None
     }
 
-    /// The member's role and progress; `None` for a server alone.
+    /// The member's role and progress; `None` for a standalone server.
     fn status(&self) -> Option<Status> {
         None
     }
 
-    /// Whether this member looks for a leader, or without one for others. Without a quorum it may
+    /// Whether this member is looking for a leader or, in a leaderless engine, for a quorum. It may
     /// then serve only reads, if the configuration allows that.
     fn is_looking(&self) -> bool {
         false
     }
 
-    /// The last position that the ensemble has decided; `None` for a server alone.
+    /// The last position that the ensemble has decided; `None` for a standalone server.
     fn committed(&self) -> Option<Zxid> {
         None
     }
 
-    /// The learner at the other end of a connection, and up to where it has acknowledged proposals;
-    /// `None` if that is no learner of this member's.
+    /// The learner on this connection and its last acknowledged zxid; `None` if the peer is not a
+    /// learner of this member.
     fn learner(&self, link: LinkId) -> Option<(NodeId, Zxid)> {
         let _ = link;
         None
@@ -233,15 +232,15 @@ pub trait MemberEngine:
     }
 }
 
-/// What `quorate migrate` needs to know of an engine with a journal, while no member runs.
+/// Offline access to an engine's journal, for `quorate migrate`.
 pub trait StoppedLog {
     /// The period (in Raft the term) and the index of the log's last entry.
     ///
     /// # Errors
-    /// If the engine could not go on with that log.
+    /// If the engine cannot recover from this log.
     fn end(&self, me: NodeId, initial: &Membership, log: &Log) -> Result<(u64, u64), RecoverError>;
 
-    /// The members, encoded as the engine writes them where its log begins.
+    /// The members, encoded as in the base of the engine's log.
     ///
     /// # Errors
     /// If the engine cannot run with these members.
@@ -251,11 +250,11 @@ pub trait StoppedLog {
         Ok(encoded.into())
     }
 
-    /// The transactions behind the state, as far as they count. All of the log counts, since nobody
-    /// can say any more what of it is decided.
+    /// The valid transactions after the state. The whole log is treated as decided, because offline
+    /// there is no way to determine which part is.
     ///
     /// # Errors
-    /// If the engine could not go on with that log.
+    /// If the engine cannot recover from this log.
     fn items(
         &self,
         me: NodeId,
@@ -270,19 +269,19 @@ pub trait StoppedLog {
         Ok(entries.filter(|(at, _)| *at > log.applied).collect())
     }
 
-    /// The registers of a log that begins in this period with a tree from elsewhere. Only members
-    /// with the same `history` accept each other.
+    /// The registers of a log that begins in this period with an imported tree. Only members with
+    /// the same `history` accept each other.
     fn registers(&self, period: u64, history: u64) -> Vec<(&'static str, i64)>;
 }
 
-/// The period and the index of the last entry, of engines with an entry in each slot.
+/// The period and the index of the last entry, for engines with one entry per slot.
 fn last_entry(log: &Log) -> (u64, u64) {
     let last = log.slots.last().map(|slot| (slot.period, slot.index));
     let base = log.base.as_ref().map(|base| (base.period, base.index));
     last.or(base).unwrap_or_default()
 }
 
-/// These rules for an engine; `None` if it keeps ZooKeeper's files.
+/// Offline access to this engine's journal; `None` if the engine uses ZooKeeper's files.
 #[must_use]
 pub fn stopped_log(engine: EngineKind) -> Option<&'static dyn StoppedLog> {
     match engine {
@@ -293,7 +292,7 @@ pub fn stopped_log(engine: EngineKind) -> Option<&'static dyn StoppedLog> {
     }
 }
 
-/// The configuration that the tree shows to clients, if an entry has brought one.
+/// The configuration that the tree shows to clients, if an entry has set one.
 #[must_use]
 pub fn shown(tree: &Tree) -> Option<Membership> {
     let text = tree.data(tree.find(CONFIG_PATH)?)?;

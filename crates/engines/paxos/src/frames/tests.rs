@@ -1,4 +1,4 @@
-//! Codecs: round trips, cut frames, flipped bits.
+//! Codec tests: round trips, truncated frames and flipped bits.
 
 use super::accept_frame;
 use crate::Ballot;
@@ -36,8 +36,8 @@ fn begin() -> Begin {
 
 fn all() -> Vec<Message> {
     let (ballot, run) = (BALLOT, || Run::of(BALLOT, 8, values()));
-    let hears = vec![NodeId(1), NodeId(2)];
-    let reach = Reach { round: 9, chosen: 8, priority: 7, is_free: true, hears };
+    let receives_from = vec![NodeId(1), NodeId(2)];
+    let reach = Reach { round: 9, chosen: 8, priority: 7, is_free: true, receives_from };
     let letter = Bytes::from_static(b"a letter");
     let void = Mark { slot: 8, place: Place { at: Zxid(6), origin: None } };
     vec![
@@ -78,7 +78,7 @@ fn all() -> Vec<Message> {
 }
 
 #[test]
-fn every_message_comes_out_as_it_went_in_alone_and_among_others() {
+fn every_message_round_trips_alone_and_in_a_stream() {
     for message in all() {
         let bytes = message.to_frame();
         assert_eq!(frame_len(&bytes, 1000), Ok(Some(bytes.len())));
@@ -112,9 +112,9 @@ fn cut_frames_and_flipped_bits_are_found() {
     }
 }
 
-/// The checksum matches, and yet the body is not what a member writes.
+/// A corrupt body with a valid checksum.
 #[test]
-fn whatever_is_read_under_a_good_checksum_says_the_same_again() {
+fn every_decodable_body_round_trips() {
     let (mut rng, all) = (Rng::new(1), all());
     let (mut read, mut refused) = (0, 0);
     for _ in 0..30_000 {
@@ -138,17 +138,17 @@ fn whatever_is_read_under_a_good_checksum_says_the_same_again() {
 }
 
 #[test]
-fn what_no_member_says_is_refused() {
+fn invalid_messages_are_refused() {
     let refused = |put: &dyn Fn(&mut Vec<u8>)| {
         let mut bytes = Vec::new();
         frame(&mut bytes, put);
-        Message::decode(&bytes.into()).expect_err("no member says it")
+        Message::decode(&bytes.into()).expect_err("the message is invalid")
     };
-    assert_eq!(refused(&|out| out.push(99)), "it is of no kind that there is");
+    assert_eq!(refused(&|out| out.push(99)), "unknown message kind");
     assert!(refused(&|out| out.extend([Greeting::HELLO, b'Q', b'R'])).contains("Paxos"));
     let many = (0..=MEMBERS_MAX as u64).map(NodeId).collect();
-    let reach = Message::Reach(Reach { hears: many, ..Reach::default() });
-    assert_eq!(Message::decode(&reach.to_frame()), Err("it is longer than its fields"));
+    let reach = Message::Reach(Reach { receives_from: many, ..Reach::default() });
+    assert_eq!(Message::decode(&reach.to_frame()), Err("it has trailing bytes"));
     let first = Message::Accept { chosen: 0, run: Run::of(BALLOT, 0, values()) };
     assert_eq!(Message::decode(&first.to_frame()), Err("slots begin at 1"));
     let last = Ballot { round: u64::MAX, ..BALLOT };
@@ -158,7 +158,7 @@ fn what_no_member_says_is_refused() {
         Message::Accept { chosen: 0, run: Run::of(BALLOT, u64::MAX, [] as [Value; 0]) },
         Message::Reach(Reach { chosen: u64::MAX, ..Reach::default() }),
     ] {
-        let reason = "it has a number that is higher than any may be";
+        let reason = "a number is out of range";
         assert_eq!(Message::decode(&message.to_frame()), Err(reason));
     }
 }

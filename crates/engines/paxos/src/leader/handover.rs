@@ -1,9 +1,9 @@
-//! How a leader hands over to a voter that its service names, or that has a higher priority.
+//! Handover: leadership transfer to a voter that the service names or that has a higher priority.
 //!
-//! 1. The service is no longer primary, so nothing new is proposed.
-//! 2. When the other has all of the log, it is told to lead, and begins a ballot at once.
-//! 3. That ballot ends this leadership. If it does not come within an election timeout, this leader
-//!    steps down: whoever can then leads, perhaps this member again.
+//! 1. The service stops being primary, so nothing new is proposed.
+//! 2. When the target has the whole log, it gets `HandOver` and starts a ballot immediately.
+//! 3. That ballot ends this leadership. If it does not arrive within an election timeout, the
+//!    leader steps down, and a normal election follows, which this member may win again.
 
 use super::Leader;
 use crate::core::{Core, Timer};
@@ -13,7 +13,7 @@ use base::{Lsn, NodeId, Time};
 use broadcast::Output;
 
 impl Paxos {
-    /// Begins to hand over to `to`. Does nothing if that member does not vote or is this one.
+    /// Starts a handover to `to`. Does nothing if the target is this member or not a voter.
     pub(crate) fn hand_over(&mut self, to: NodeId, now: Time, out: &mut Vec<Output>) {
         let Role::Leading(leader) = &mut self.role else { return };
         let core = &mut self.core;
@@ -32,22 +32,26 @@ impl Paxos {
     /// Hands over to a voter with a higher priority, if there is one that could lead.
     pub(super) fn prefer(&mut self, preferred: Option<NodeId>, now: Time, out: &mut Vec<Output>) {
         if let Some(to) = preferred.filter(|_| self.core.service.is_primary()) {
-            self.core.around.note_hand_over(to, now, self.core.config.limits.election_timeout);
+            self.core.connectivity.note_hand_over(
+                to,
+                now,
+                self.core.config.limits.election_timeout,
+            );
             self.hand_over(to, now, out);
         }
     }
 
-    /// Nobody has taken over in time.
+    /// The target has not taken over in time.
     pub(crate) fn hand_over_due(&mut self, out: &mut Vec<Output>) {
         if matches!(&self.role, Role::Leading(leader) if leader.transfer.target().is_some()) {
-            self.step_down("nobody took over".to_owned(), out);
+            self.step_down("the handover timed out".to_owned(), out);
         }
     }
 }
 
 impl Leader {
     /// Whether a member has accepted everything up to this slot.
-    pub(crate) fn is_level(&self, node: NodeId, slot: u64) -> bool {
+    pub(crate) fn has_accepted(&self, node: NodeId, slot: u64) -> bool {
         self.peers.get(&node).is_some_and(|progress| progress.accepted() >= slot.max(1))
     }
 
@@ -55,8 +59,8 @@ impl Leader {
         let Some(to) = self.transfer.pending() else { return };
         let is_all_chosen = core.log.chosen() == self.proposed;
         let Some(link) = core.links.to(to) else { return };
-        if is_all_chosen && self.is_level(to, self.proposed) {
-            self.transfer.let_go(to);
+        if is_all_chosen && self.has_accepted(to, self.proposed) {
+            self.transfer.release(to);
             core.links.send(link, &Message::HandOver { ballot: self.ballot }, Lsn::ZERO, out);
         }
     }

@@ -1,11 +1,11 @@
-//! How a leader brings a change of the members to its end.
+//! Reconfiguration on the leader.
 //!
-//! 1. The item that names the new members is chosen by the old ones. Nothing is proposed behind it
-//!    before that.
-//! 2. The new voters promise the leader's ballot. Then they choose a no-op behind the item: so they
-//!    have everything, know their configuration, and need none of the old ones.
-//! 3. The item is delivered. Removed members are told so, and their connections end. A leader that is
-//!    no voter any more tells the best voter to lead, and steps down.
+//! 1. The old members choose the item that names the new ones. No later slot is proposed until
+//!    then.
+//! 2. The new voters promise the leader's ballot and choose a no-op after the item. They then hold
+//!    the whole log, know their configuration, and no longer need the old members.
+//! 3. The item is delivered. Removed members are notified and disconnected. A leader that is no
+//!    longer a voter asks the most up-to-date voter to lead, and steps down.
 
 use super::{Leader, replication::Progress};
 use crate::core::Core;
@@ -18,7 +18,7 @@ use base::{Lsn, NodeId, Time, Zxid};
 use broadcast::Output;
 use replication::Configuration;
 
-/// A change that the engine proposes by itself, because the members' files ask for it.
+/// A reconfiguration that the engine proposes itself, to follow the configuration files.
 #[derive(Clone, Debug, Hash)]
 pub(super) enum Change {
     Members(Configuration),
@@ -46,7 +46,7 @@ impl Paxos {
 }
 
 impl Leader {
-    /// Prepares a change towards the files, if one is due.
+    /// Queues a reconfiguration towards the configuration files, if one is due.
     pub(super) fn follow_files(&mut self, core: &mut Core, out: &mut Vec<Output>) {
         if !self.is_established(core) || !self.waiting.is_empty() || !self.may_reconfigure(core) {
             return;
@@ -65,8 +65,8 @@ impl Leader {
         self.change = target.map(|next| Change::Members(next.configuration)).or_else(quorum);
     }
 
-    /// Whether the first write must wait, because the files want it on more disks than the size of
-    /// quorums with which every log begins.
+    /// Whether the first write must wait, because the configuration files require a larger accept
+    /// quorum than the majority that every log starts with.
     pub(super) fn awaits_quorum(&self, core: &Core) -> bool {
         let members = core.log.members().1;
         let is_larger = |accept| {
@@ -75,16 +75,17 @@ impl Leader {
         core.log.place().at == Zxid::ZERO && wanted_quorum(core, members).is_some_and(is_larger)
     }
 
-    /// The service changes the members. New ones have no vote before a leader has readmitted them,
-    /// so quorums of an unusual size could be out of reach for ever. Majorities count meanwhile.
+    /// Prepares for a reconfiguration by the service. New members cannot vote until a leader
+    /// readmits them, so a non-default quorum size could be permanently unreachable. In that case
+    /// majorities apply in the meantime.
     pub(super) fn prepare_for(&mut self, configuration: Configuration, core: &Core) {
         let next = Members { configuration, accept: core.log.members().1.accept };
-        let says_it_votes = |node| {
+        let reports_vote = |node| {
             core.links.either(node).is_some_and(|link| core.links.peer_votes(link) != Some(false))
         };
         let votes = |node| {
             node == core.me()
-                || self.peers.get(&node).map_or_else(|| says_it_votes(node), |peer| peer.votes)
+                || self.peers.get(&node).map_or_else(|| reports_vote(node), |peer| peer.votes)
         };
         if next.accept != 0 && core.links.admission.identity().is_some() && !next.can_work(votes) {
             self.change = Some(Change::Quorum(0));
@@ -105,7 +106,8 @@ impl Leader {
         run.add(&Value { origin: self.ballot, at, payload });
     }
 
-    /// Serves new members, asks new voters for their promise, and leaves removed members.
+    /// Starts replicating to new members, requests promises from new voters, and drops removed
+    /// members.
     pub(super) fn follow_members(&mut self, core: &mut Core, now: Time, out: &mut Vec<Output>) {
         let key = (core.log.members().0, core.is_settled());
         if self.followed == key {
@@ -136,8 +138,9 @@ impl Leader {
     }
 }
 
-/// The size of quorums that the voters' files ask for, if it is not in force. The largest one
-/// counts, since it is the safest; so it only shrinks when every voter is there to agree.
+/// The accept quorum size in the voters' configuration files, if it differs from the current one.
+/// The largest size wins because it is the safest, so it shrinks only when every voter is
+/// connected.
 fn wanted_quorum(core: &Core, members: &Members) -> Option<u16> {
     let size = |accept| Members { accept, ..members.clone() }.accept_size();
     let of = |node| {

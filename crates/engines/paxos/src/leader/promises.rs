@@ -1,9 +1,10 @@
-//! When a leader has enough promises to propose.
+//! Decides when a leader has enough promises to propose.
 //!
-//! A voter may promise, lose its disk, and be readmitted by a leader of a lower ballot, all before
-//! the next voter promises. The promises would then be a quorum, and both leaders could choose. So
-//! promises count only if each voter answers a later heartbeat on the same connection: at the time
-//! of the last promise all of them held. If only one other member must promise, there is no such gap.
+//! A voter may promise, lose its disk, and be readmitted by the leader of a lower ballot, all
+//! before the next voter promises. The promises would form a quorum, yet both leaders could choose
+//! values. Promises therefore count only after each voter has acknowledged a later heartbeat on the
+//! same connection, which proves that all of them held at the time of the last one. If only one
+//! other member must promise, no confirmation is needed.
 
 use super::Leader;
 use crate::core::Core;
@@ -24,10 +25,10 @@ impl Leader {
         }
     }
 
-    /// Confirms the promises, if this leader needs them to go on.
+    /// Confirms the promises, if the leader needs them to propose.
     #[inline]
     pub(super) fn confirm_promises(&mut self, core: &mut Core, now: Time, out: &mut Vec<Output>) {
-        // An open leader has proposed among the present members.
+        // A leader with `is_open` has already proposed in the current configuration.
         if !self.is_open && !self.has_promises(core.log.members().1) {
             self.count_promises(core, now, out);
         }

@@ -1,4 +1,4 @@
-//! What a leader puts into its next slots, and in which order.
+//! Selects the values for a leader's next slots.
 
 use super::Leader;
 use super::replication::Shared;
@@ -9,25 +9,25 @@ use crate::run::{VALUE_OVERHEAD, Writer};
 use crate::value::{Payload, Value};
 use broadcast::{Context, Item, Output, Proposal};
 
-/// What a leader can propose next.
+/// The kinds of values that a leader can propose next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Next {
-    /// What an earlier ballot has left.
+    /// Values reported from earlier ballots.
     Reported,
-    /// The no-op that opens the slots behind it for this leader's items.
+    /// The no-op after which this leader may propose items.
     NoOp,
-    /// What the members' files ask for.
+    /// A reconfiguration that the configuration files require.
     Change,
-    /// What the service wants.
+    /// The service's proposals.
     Items,
 }
 
 impl Leader {
-    /// Proposes everything that may be proposed now: first what earlier ballots have left, then a
-    /// no-op, then what the service wants.
+    /// Proposes everything that may be proposed now: values from earlier ballots, then a no-op,
+    /// then the service's items.
     ///
-    /// After a membership change the next value is a no-op as well: when the new members have
-    /// chosen that, they need none of the old ones any more.
+    /// A reconfiguration is also followed by a no-op. Once the new members have chosen it, they no
+    /// longer need the old ones.
     pub(super) fn extend(&mut self, core: &mut Core, out: &mut Vec<Output>) {
         while let Some(next) = self.next(core) {
             let chosen = core.log.chosen();
@@ -39,13 +39,14 @@ impl Leader {
         }
     }
 
-    /// What is to be proposed next; `None` if there is nothing, or it must wait for what is open.
+    /// The kind of the next proposal; `None` if there is none or it must wait for open slots.
     fn next(&self, core: &Core) -> Option<Next> {
         if self.reports.has(self.proposed + 1) {
             Some(Next::Reported)
         } else if !self.is_open {
-            // The no-op says that all before it is settled. If this leader died before that, its
-            // items could else follow another leader's values, on which they do not rest.
+            // The no-op asserts that all earlier slots are chosen. Otherwise, if this leader
+            // failed, its items could follow another leader's values, which they were not prepared
+            // on.
             (core.log.chosen() == self.proposed).then_some(Next::NoOp)
         } else if self.transfer.target().is_none() && self.change.is_some() {
             Some(Next::Change)
@@ -64,7 +65,7 @@ impl Leader {
         let (frame, run) = accept_frame(chosen, (ballot, first), size, |run| match next {
             Next::Reported => self.put_reported(core, run),
             Next::NoOp => {
-                // Logs have no gap, so nothing is chosen behind a slot for which nobody has voted.
+                // Logs have no gaps, so no value is chosen after a slot without votes.
                 self.reports = Reports::default();
                 if self.first == 0 {
                     self.first = first;
@@ -82,8 +83,7 @@ impl Leader {
         self.send_new(core, &Shared { first, last, size, frame }, out);
     }
 
-    /// Puts what others have voted for into the next slots, up to the first value that changes the
-    /// members.
+    /// Fills the next slots with reported values, up to the first reconfiguration.
     fn put_reported(&mut self, core: &Core, run: &mut Writer<'_>) {
         self.is_open = false;
         let (first, max) = (self.proposed + 1, core.config.limits.append_size_max);
@@ -99,8 +99,7 @@ impl Leader {
         }
     }
 
-    /// Puts what the service wants into the next slots, up to the first item that changes the
-    /// members.
+    /// Fills the next slots with the service's items, up to the first reconfiguration.
     fn put_items(
         &mut self,
         core: &Core,

@@ -1,12 +1,13 @@
-//! How a leader gives a member that has lost its disk its vote back.
+//! Readmission: how a leader restores the vote of a member that has lost its disk.
 //!
-//! 1. The member says that it is lost. It follows, but counts for no value and no read.
-//! 2. The leader begins a round of heartbeats, and notes the last slot that it has proposed.
-//! 3. When the others have answered that round, and the member has that slot, the leader readmits
-//!    it.
+//! 1. The member reports that it is lost. It follows, but does not count for values or reads.
+//! 2. The leader starts a heartbeat round and records its last proposed slot.
+//! 3. When the other members have acknowledged that round and the member has that slot, the leader
+//!    readmits the member.
 //!
-//! The member then holds every chosen value. No higher ballot had its promises when the disk was
-//! lost, or the round would have failed; and none gets them with the old disk's (`promises`).
+//! The member then holds every chosen value. No higher ballot had a quorum of promises when the
+//! disk was lost, or the round would have failed. None can complete its quorum with a promise from
+//! the old disk either (see `promises`).
 
 use super::Leader;
 use crate::core::Core;
@@ -19,12 +20,13 @@ use replication::Note;
 pub(super) struct Readmission {
     round: u64,
     slot: u64,
-    /// The member ignores the note between two leaders, so each heartbeat repeats it.
+    /// A member without a current leader ignores the note, so each heartbeat repeats it.
     pub(super) is_sent: bool,
 }
 
 impl Leader {
-    /// Notes what the connected members say of their votes. Older releases say it when they follow.
+    /// Records which connected members report that they may vote. Older releases report it in
+    /// `Follow`.
     pub(super) fn review_votes(&mut self, core: &Core) {
         for (node, progress) in &mut self.peers {
             let says = core.links.to(*node).and_then(|link| core.links.peer_votes(link));

@@ -1,7 +1,7 @@
-//! When a read may run: how a leader's heartbeats confirm it ([`replication::Reads`]).
+//! Confirms reads by heartbeat rounds ([`replication::Reads`]).
 //!
-//! A round is confirmed by as many voters as can choose a value. Every quorum of promises has one of
-//! them, so no other leader can have chosen anything before the round began.
+//! An accept quorum confirms a round. It intersects every promise quorum, so no other leader can
+//! have chosen a value before the round began.
 
 use super::Leader;
 use crate::core::Core;
@@ -12,28 +12,28 @@ use broadcast::{Output, ReadLevel};
 use replication::{Reader, Standing};
 
 impl Paxos {
-    /// Answers when a read may run, now or later; a follower asks its leader.
+    /// Handles a read: a leader confirms it, and a follower forwards it to its leader.
     pub(crate) fn read(
         &mut self,
-        asker: Reader,
+        reader: Reader,
         level: ReadLevel,
         now: Time,
         out: &mut Vec<Output>,
     ) {
         let core = &mut self.core;
         let Role::Leading(leader) = &mut self.role else {
-            let read = (asker, level);
+            let read = (reader, level);
             return core.service.forward_read::<Message>(read, &mut core.links, core.hard, out);
         };
         match level {
             ReadLevel::Proposed => {
-                // Items that wait follow a no-op.
+                // Waiting items may have to follow a no-op.
                 let waiting = leader.waiting.len() as u64;
                 let slot = leader.proposed + waiting + u64::from(waiting > 0 && !leader.is_open);
-                leader.reads.ask_behind(asker, slot.max(leader.first).max(1));
+                leader.reads.ask_behind(reader, slot.max(leader.first).max(1));
             }
             ReadLevel::Linearizable => {
-                leader.reads.ask(asker, &leader.standing(core), now);
+                leader.reads.ask(reader, &leader.standing(core), now);
                 leader.reads.respond::<Message>(&mut core.links, out);
             }
         }
@@ -48,7 +48,7 @@ impl Leader {
         Standing { committed, at, first, lease }
     }
 
-    /// Answers the reads that may run by now, and begins a round if others wait for one.
+    /// Responds to confirmed reads, and starts a round if other reads wait for one.
     pub(super) fn settle_reads(&mut self, core: &mut Core, now: Time, out: &mut Vec<Output>) {
         if self.reads.is_empty() {
             return;
@@ -64,7 +64,7 @@ impl Leader {
 
     fn answer_rounds(&mut self, core: &Core) {
         if self.reads.is_idle() {
-            return; // nobody asked
+            return; // no round is outstanding
         }
         let answered = self.reached(core, self.reads.round(), |progress| progress.round);
         self.reads.answered(answered);

@@ -1,12 +1,12 @@
-//! What a leader sends to the other members, and what it knows of them.
+//! Replication to the other members, and the leader's record of their progress.
 //!
 //! ```text
-//!                accepted there | on its way  | still to be sent
+//!                accepted there | in flight   | still to be sent
 //! slots          1  2  3  4  5  | 6  7  8  9  | 10  11  12
 //!                            ^accepted          ^next   ^proposed
 //! ```
-//! A member says where it stands when it begins to follow. From there on the leader sends ahead of
-//! the answers, because nothing is lost or overtaken while a connection lasts.
+//! A member reports its position when it starts to follow. From there the leader pipelines values,
+//! because a connection is ordered and lossless while it lasts.
 
 use super::readmission::Readmission;
 use super::{Answered, Leader};
@@ -21,45 +21,44 @@ use replication::{Window, emit};
 use std::time::Duration;
 use trace::{Ensemble as Event, SyncMethod};
 
-/// How a leader serves a member.
+/// The replication state of a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Replication {
-    /// The member has not said yet how far it is.
+    /// The member has not reported its position yet.
     Waiting,
     /// The leader sends values as soon as they are proposed, up to the limits of the window.
     Streaming,
-    /// The leader has sent its state up to this slot, because the member's next one is compacted
+    /// The leader has sent a snapshot up to this slot, because the member's next slot is compacted
     /// away.
     State(u64),
 }
 
-/// What a leader knows of one member.
+/// A leader's record of one member.
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct Progress {
     pub(crate) state: Replication,
     next: u64,
-    /// Up to where the member has accepted this leader's values, or knows that they are chosen.
+    /// The last slot up to which the member has accepted this leader's values or knows them chosen.
     pub(crate) matched: u64,
-    /// Whether it may count for a quorum: a member that has lost its disk does not.
+    /// Whether the member counts towards a quorum; false after it has lost its disk.
     pub(super) votes: bool,
     pub(super) readmission: Option<Readmission>,
     /// Whether it has been silent for an election timeout, as of the last heartbeat.
     is_silent: bool,
     window: Window,
-    /// How far the member was told that all is chosen.
-    told: u64,
-    /// The last round of heartbeats that it answered.
+    /// The last chosen slot sent to the member.
+    commit_sent: u64,
+    /// The last heartbeat round that the member acknowledged.
     pub(super) round: u64,
-    /// When it last answered anything.
-    pub(crate) heard: Time,
+    /// When the member last responded.
+    pub(crate) last_contact: Time,
     /// The end of the leader's log when the member began to follow: the trace reports that it has
     /// joined when it gets there.
     joins_at: Option<u64>,
 }
 
 impl Progress {
-    /// A member of which nothing is known. It counts as heard, so that it has an election timeout to
-    /// answer.
+    /// The initial progress, which gives the member an election timeout to respond.
     pub(super) fn new(now: Time) -> Progress {
         Progress {
             state: Replication::Waiting,
@@ -69,19 +68,19 @@ impl Progress {
             readmission: None,
             is_silent: false,
             window: Window::default(),
-            told: 0,
+            commit_sent: 0,
             round: 0,
-            heard: now,
+            last_contact: now,
             joins_at: None,
         }
     }
 
-    /// How far it counts for a quorum.
+    /// The last slot for which the member counts towards a quorum.
     pub(super) fn accepted(&self) -> u64 {
         if self.votes { self.matched } else { 0 }
     }
 
-    /// Whether the member answers, has caught up and has its vote.
+    /// Whether the member is responsive, has caught up and may vote.
     pub(crate) fn is_synced(&self) -> bool {
         self.state == Replication::Streaming
             && self.joins_at.is_none()
@@ -91,12 +90,12 @@ impl Progress {
 
     /// A heartbeat is due.
     pub(super) fn heartbeat(&mut self, now: Time, patience: Duration) {
-        self.is_silent = now.since(self.heard) >= patience;
+        self.is_silent = now.since(self.last_contact) >= patience;
         self.readmission.iter_mut().for_each(|step| step.is_sent = false);
     }
 
-    /// Behind which slot the log must stay in memory, while the member catches up.
-    pub(super) fn needs_behind(&self) -> Option<u64> {
+    /// The slot after which values must stay in memory while the member catches up.
+    pub(super) fn needs_after(&self) -> Option<u64> {
         match self.state {
             Replication::Waiting => None,
             Replication::State(slot) => Some(slot),
@@ -104,10 +103,10 @@ impl Progress {
         }
     }
 
-    /// The connection is gone, and with it all that was on its way.
+    /// The connection is lost, with everything that was in flight.
     fn disconnected(&mut self) {
-        let Progress { round, heard, votes, .. } = *self;
-        *self = Progress { round, votes, ..Progress::new(heard) };
+        let Progress { round, last_contact, votes, .. } = *self;
+        *self = Progress { round, votes, ..Progress::new(last_contact) };
     }
 }
 
@@ -120,8 +119,13 @@ pub(super) struct Shared {
 }
 
 impl Paxos {
-    /// A connection to a member is ready: it is told who leads, and answers how far it is.
-    pub(crate) fn leads_on(&mut self, node: NodeId, link: LinkId, out: &mut Vec<Output>) {
+    /// Announces the leadership on a new connection. The member responds with its position.
+    pub(crate) fn announce_leadership(
+        &mut self,
+        node: NodeId,
+        link: LinkId,
+        out: &mut Vec<Output>,
+    ) {
         let Role::Leading(leader) = &mut self.role else { return };
         let Some(progress) = leader.peers.get_mut(&node) else { return };
         progress.disconnected();
@@ -130,18 +134,18 @@ impl Paxos {
         self.core.links.send(link, &message, Lsn::ZERO, out);
     }
 
-    /// The connection to a member is gone.
-    pub(crate) fn led_lost(&mut self, node: NodeId, reason: String, out: &mut Vec<Output>) {
+    /// Handles the loss of the connection to a member.
+    pub(crate) fn follower_lost(&mut self, node: NodeId, reason: String, out: &mut Vec<Output>) {
         let Role::Leading(leader) = &mut self.role else { return };
-        leader.unheard.remove(&node); // it is asked again, and reports all of its votes
+        leader.unreported.remove(&node); // it will be asked again and report all of its votes
         if let Some(progress) = leader.peers.get_mut(&node) {
             progress.disconnected();
             emit(Event::LearnerLost { learner: node, reason }, out);
         }
     }
 
-    /// A member begins to follow, and says how far it is.
-    pub(crate) fn follow_came(
+    /// Handles the position of a member that starts to follow.
+    pub(crate) fn follow_received(
         &mut self,
         from: NodeId,
         (upto, votes): (u64, bool),
@@ -152,13 +156,15 @@ impl Paxos {
         let (proposed, log) = (leader.proposed, &self.core.log);
         let Some(progress) = leader.peers.get_mut(&from) else { return Ok(()) };
         if upto > proposed {
-            return Err(format!("it has slot {upto}, {proposed} is the last that was proposed"));
+            return Err(format!(
+                "the member reported slot {upto}, but the last proposed slot is {proposed}"
+            ));
         }
         leader.is_counted = false;
         let links = &self.core.links;
         let votes = links.to(from).and_then(|link| links.peer_votes(link)).unwrap_or(votes);
         (progress.next, progress.matched, progress.votes) = (upto + 1, upto, votes);
-        (progress.heard, progress.told) = (now, 0);
+        (progress.last_contact, progress.commit_sent) = (now, 0);
         progress.window.clear();
         progress.joins_at = Some(proposed);
         progress.state = Replication::Streaming;
@@ -184,26 +190,26 @@ impl Paxos {
         let Some(progress) = leader.peers.get_mut(&from) else { return Ok(()) };
         if upto > proposed {
             return Err(format!(
-                "it accepts slot {upto}, {proposed} is the last that was proposed"
+                "the member accepted slot {upto}, but the last proposed slot is {proposed}"
             ));
         }
         leader.is_counted = false;
-        (progress.matched, progress.heard) = (progress.matched.max(upto), now);
+        (progress.matched, progress.last_contact) = (progress.matched.max(upto), now);
         progress.window.answered(upto);
         joined(from, progress, out);
         Ok(())
     }
 
     /// A member has answered a heartbeat.
-    pub(crate) fn led_came(&mut self, from: NodeId, round: u64, now: Time) {
+    pub(crate) fn led_received(&mut self, from: NodeId, round: u64, now: Time) {
         let Role::Leading(leader) = &mut self.role else { return };
         if let Some(progress) = leader.peers.get_mut(&from) {
-            (progress.heard, progress.round) = (now, progress.round.max(round));
+            (progress.last_contact, progress.round) = (now, progress.round.max(round));
         }
     }
 }
 
-/// Notes in the trace that a member has come up to the leader's log.
+/// Reports in the trace that a member has caught up.
 fn joined(learner: NodeId, progress: &mut Progress, out: &mut Vec<Output>) {
     let matched = progress.matched;
     if progress.joins_at.take_if(|slot| *slot <= matched).is_some() {
@@ -212,7 +218,7 @@ fn joined(learner: NodeId, progress: &mut Progress, out: &mut Vec<Output>) {
 }
 
 impl Leader {
-    /// Sends a heartbeat to every member: their answers say that this one still leads.
+    /// Sends a heartbeat to every member. The responses confirm the leadership.
     pub(super) fn begin_round(
         &mut self,
         core: &mut Core,
@@ -224,13 +230,13 @@ impl Leader {
         let round = self.reads.begin_round(now);
         for (node, progress) in &mut self.peers {
             let Some(link) = core.links.to(*node) else { continue };
-            progress.told = progress.told.max(chosen.min(progress.matched));
+            progress.commit_sent = progress.commit_sent.max(chosen.min(progress.matched));
             let message = Message::Lead { ballot, chosen, round, beat };
             core.links.send(link, &message, Lsn::ZERO, out);
         }
     }
 
-    /// Sends values that were just proposed to every member that has all before them.
+    /// Sends newly proposed values to every member that has all earlier ones.
     pub(super) fn send_new(&mut self, core: &mut Core, new: &Shared, out: &mut Vec<Output>) {
         let chosen = core.log.chosen();
         for (node, progress) in &mut self.peers {
@@ -240,7 +246,7 @@ impl Leader {
         }
     }
 
-    /// Sends every member what its window has room for.
+    /// Sends every member as much as its window allows.
     pub(super) fn replicate(&mut self, core: &mut Core, out: &mut Vec<Output>) {
         let mut shared: Option<Shared> = None;
         let (ballot, proposed, chosen) = (self.ballot, self.proposed, core.log.chosen());
@@ -260,8 +266,8 @@ impl Leader {
                 shared = Some(accept);
             }
             let upto = chosen.min(progress.next.saturating_sub(1));
-            if progress.state == Replication::Streaming && progress.told < upto {
-                progress.told = upto;
+            if progress.state == Replication::Streaming && progress.commit_sent < upto {
+                progress.commit_sent = upto;
                 if let Some(link) = core.links.to(*node) {
                     let message = Message::Chosen { ballot, chosen: upto };
                     core.links.send(link, &message, Lsn::ZERO, out);
@@ -292,11 +298,11 @@ fn send(
     };
     progress.next = accept.last + 1;
     progress.window.sent(accept.last, accept.size);
-    progress.told = progress.told.max(chosen.min(accept.last));
+    progress.commit_sent = progress.commit_sent.max(chosen.min(accept.last));
     core.links.send_frame(link, accept.frame.clone(), Lsn::ZERO, out);
 }
 
-/// Encodes an `Accept` of as many values as fit, but one at least.
+/// Encodes an `Accept` with as many values as fit, but at least one.
 fn encode(core: &Core, ballot: crate::ballot::Ballot, first: u64, proposed: u64) -> Shared {
     let max = core.config.limits.append_size_max;
     let count = usize::try_from(proposed + 1 - first).unwrap_or(usize::MAX);
@@ -311,7 +317,7 @@ fn encode(core: &Core, ballot: crate::ballot::Ballot, first: u64, proposed: u64)
     Shared { first, last: run.last(), size: frame.len(), frame }
 }
 
-/// Sends a member the state, since the values that it needs are compacted away.
+/// Sends a snapshot to a member whose next values are compacted away.
 fn send_state(
     core: &mut Core,
     ballot: crate::ballot::Ballot,

@@ -1,4 +1,5 @@
-//! What members compare of their logs when they connect: the beginning, and the last chosen value.
+//! The log comparison between connecting members: the initial configuration and the last chosen
+//! value.
 
 use super::Log;
 use crate::ballot::Ballot;
@@ -9,7 +10,7 @@ use replication::Persisted;
 use std::sync::Arc;
 
 impl Log {
-    /// The members with which the log began; `None` if it begins later by now.
+    /// The log's initial members; `None` once the base has advanced.
     pub(crate) fn origin(&self) -> Option<Bytes> {
         let (_, members) = self.members.front().filter(|(slot, _)| *slot == 0)?;
         let mut bytes = Vec::new();
@@ -17,8 +18,7 @@ impl Log {
         Some(bytes.into())
     }
 
-    /// Lets a log that is still empty begin with the members that another log began with. Returns
-    /// whether it does.
+    /// Replaces the initial configuration of an empty log with a peer's. Returns whether it did.
     pub(crate) fn set_origin(
         &mut self,
         origin: &[u8],

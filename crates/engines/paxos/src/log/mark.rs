@@ -1,4 +1,4 @@
-//! A position in the log whose votes need not be there any more, and what must be known of it.
+//! Log positions whose votes may already be compacted away.
 
 use crate::ballot::Ballot;
 use crate::members::Members;
@@ -9,17 +9,17 @@ use bytes::Bytes;
 use replication::Configuration;
 use replication::frames::byte;
 
-/// What the order has come to with a slot: enough to say of the next value whether it counts.
+/// A position in the order, with enough information to decide whether the next value is void.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Place {
-    /// The zxid of the last item that counts.
+    /// The zxid of the last item that is not void.
     pub at: Zxid,
-    /// The proposer of the value in that slot; `None` if that is void.
+    /// The proposer of the value in that slot; `None` if the value is void.
     pub origin: Option<Ballot>,
 }
 
 impl Place {
-    /// The next slot holds this value. Returns whether it counts.
+    /// Advances over the next slot's value. Returns false if the value is void.
     pub(crate) fn take<I>(&mut self, value: &Value<I>) -> bool {
         let follows = self.origin == Some(value.origin);
         let counts = match value.payload {
@@ -35,38 +35,38 @@ impl Place {
     }
 }
 
-/// What the engine writes where its log begins, for a log that begins with a state from elsewhere.
+/// The encoded base for a log that begins with an imported state.
 ///
-/// That state takes the place of slot 1. So a member whose log is empty lacks a slot that nobody can
-/// send, and is given the state.
+/// That state occupies slot 1. A member with an empty log therefore lacks a slot that no member can
+/// send, and receives a snapshot.
 #[must_use]
 pub fn beginning(configuration: Configuration) -> Bytes {
     let members = Members { configuration, accept: 0 };
     Mark { slot: 1, ..Mark::default() }.encode(0, &members).configuration
 }
 
-/// A slot, and what the order has come to there: where a log begins.
+/// A slot and its position in the order, which together can serve as a log base.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Mark {
-    /// The log goes on behind it.
+    /// The log continues after this slot.
     pub slot: u64,
-    /// What has come before.
+    /// The position in the order at this slot.
     pub place: Place,
 }
 
 impl Mark {
-    /// Goes on by one slot, which holds this value.
+    /// Advances by one slot, which holds this value.
     pub(crate) fn advance<I>(&mut self, value: &Value<I>) {
         self.slot += 1;
         self.place.take(value);
     }
 
-    /// The round of the slot's value, as records of the journal name it.
+    /// The round of the slot's value, as stored in journal records.
     pub(crate) fn period(&self) -> u64 {
         self.place.origin.map_or(0, |origin| origin.round)
     }
 
-    /// Where the log on the disk begins: behind the record of this index.
+    /// Encodes the base of a log on disk that starts after the record `index`.
     pub(crate) fn encode(&self, index: u64, members: &Members) -> Base {
         let mut state = Vec::new();
         self.put(&mut state);
@@ -74,17 +74,17 @@ impl Mark {
         Base { index, period: self.period(), at: self.place.at, configuration: state.into() }
     }
 
-    /// Reads a base of this engine's journal.
+    /// Decodes a base of this engine's journal.
     ///
     /// # Errors
-    /// If another engine has written it; the text says what is wrong with it.
+    /// If the base is malformed, for example because another engine wrote it.
     pub fn decode(base: &Base) -> Result<(Mark, Members), String> {
         let mut rest = &base.configuration[..];
         let mark = Mark::read(&mut rest, base.at).map_err(str::to_owned)?;
         Ok((mark, Members::decode(rest).map_err(|error| error.to_string())?))
     }
 
-    /// Appends the slot and the origin; the zxid stands elsewhere.
+    /// Appends the slot and the origin; the zxid is stored separately.
     pub(crate) fn put(&self, out: &mut Vec<u8>) {
         let origin = self.place.origin.unwrap_or_default();
         out.push(u8::from(self.place.origin.is_some()));

@@ -1,7 +1,8 @@
-//! Which records of the journal are still needed.
+//! Tracks which journal records are still needed.
 //!
-//! A record holds votes for several slots, and a later one may hold votes for the same slots again.
-//! A record may go when no slot in it, and in those before it, is behind the log's beginning.
+//! A record holds votes for several slots, and a later record may hold new votes for the same
+//! slots. A record can be deleted when neither it nor an earlier record has a slot after the log's
+//! base.
 
 use std::collections::VecDeque;
 
@@ -11,12 +12,12 @@ pub(super) struct Records {
     last: u64,
     /// The highest slot in any record so far.
     highest: u64,
-    /// For some records, the highest slot up to there. Neither number ever goes back.
+    /// Sampled records, each with the highest slot up to that record. Both numbers are monotonic.
     marks: VecDeque<(u64, u64)>,
 }
 
 impl Records {
-    /// The records behind this one.
+    /// Continues the numbering after the record `last`.
     pub(super) fn behind(last: u64) -> Records {
         Records { last, highest: 0, marks: VecDeque::new() }
     }
@@ -25,7 +26,7 @@ impl Records {
         index == self.last + 1
     }
 
-    /// A record is written whose last slot is this one. Returns its number.
+    /// Adds a record whose last slot is `slot`, and returns its number.
     pub(super) fn add(&mut self, slot: u64) -> u64 {
         self.last += 1;
         self.highest = self.highest.max(slot);
@@ -35,20 +36,20 @@ impl Records {
         self.last
     }
 
-    /// The last record that is not needed if the log begins behind this slot.
+    /// The last record that is obsolete if the log starts after this slot.
     pub(super) fn covered(&mut self, slot: u64) -> Option<u64> {
         let covered = self.marks.partition_point(|(_, highest)| *highest <= slot);
         self.marks.drain(..covered).next_back().map(|(index, _)| index)
     }
 
-    /// The log begins anew behind a state. The records before that are gone, so it must not be made
-    /// to begin at one of them later.
+    /// Restarts after a snapshot. Earlier records are deleted, so none of them may become the base
+    /// later.
     pub(super) fn restart(&mut self) {
         self.marks.clear();
     }
 }
 
-/// A mark is kept for every so many records: so many more than needed may stay on the disk.
+/// The interval between marks, in records. Up to this many obsolete records may stay on disk.
 const MARK_EVERY: u64 = 16;
 
 #[cfg(test)]
@@ -56,7 +57,7 @@ mod tests {
     use super::Records;
 
     #[test]
-    fn a_record_goes_when_all_slots_up_to_it_are_covered() {
+    fn a_record_is_deleted_when_all_slots_up_to_it_are_covered() {
         let mut records = Records::behind(7);
         assert!(records.follows(8));
         records.add(30); // a long tail of an old ballot
@@ -65,11 +66,11 @@ mod tests {
         });
         assert_eq!(records.covered(29), None, "slot 30 is in the first record");
         assert_eq!(records.covered(40), Some(40));
-        assert_eq!(records.covered(40), None, "it is gone already");
+        assert_eq!(records.covered(40), None, "it is already deleted");
     }
 
     #[test]
-    fn a_log_that_began_anew_never_begins_before_that() {
+    fn the_base_never_moves_before_a_restart() {
         let mut records = Records::behind(0);
         (1..=20).for_each(|slot| {
             records.add(slot);

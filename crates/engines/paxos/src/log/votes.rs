@@ -1,4 +1,4 @@
-//! The votes in memory, by slot. They stay in the runs in which they came.
+//! The votes in memory, by slot. They are stored in the runs in which they arrived.
 
 use super::Place;
 use crate::ballot::Ballot;
@@ -9,7 +9,7 @@ use broadcast::Context;
 use std::collections::VecDeque;
 use std::hash::{Hash, Hasher};
 
-/// What a member has voted for in a slot.
+/// A member's vote in one slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Vote<'l> {
     pub(crate) ballot: Ballot,
@@ -22,15 +22,15 @@ pub(super) struct Part {
     pub(super) run: Run,
     /// The record that holds them in this member's journal.
     pub(super) lsn: Lsn,
-    /// The marks of the proposals for which this member's service still waits, by their place in
-    /// the run. Empty if there is none.
+    /// The contexts of this member's pending proposals, by position in the run. Empty if there are
+    /// none.
     pub(super) contexts: Vec<Option<Context>>,
-    /// What the order has come to behind the last of them, once that is chosen.
+    /// The position in the order after the last value, once that is chosen.
     pub(super) end: Place,
 }
 
 impl Part {
-    /// What of it is for the slots before `slot`, and what for those from there on.
+    /// Splits into the votes before `slot` and those from `slot` on.
     fn split(self, slot: u64) -> (Option<Part>, Option<Part>) {
         if slot <= self.run.first {
             return (None, Some(self));
@@ -51,7 +51,7 @@ impl Part {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Votes {
     parts: VecDeque<Part>,
-    /// So many of the first parts are chosen to their ends, and never change.
+    /// The number of leading parts that are completely chosen and never change.
     settled: usize,
 }
 
@@ -71,8 +71,8 @@ impl Votes {
         })
     }
 
-    /// Takes votes, in place of those that it has for the same slots. None of these may be chosen.
-    /// Returns how many bytes the items had that are gone.
+    /// Inserts votes and replaces existing ones for the same slots, none of which may be chosen.
+    /// Returns the bytes of the replaced items.
     pub(super) fn put(&mut self, new: Part) -> usize {
         let (first, end) = (new.run.first, new.run.last() + 1);
         let (mut gone, mut behind) = (0, None);
@@ -93,7 +93,7 @@ impl Votes {
         gone
     }
 
-    /// The votes among which the first one is that is not chosen, if all before `slot` are.
+    /// The part that holds the first open vote, given that all slots before `slot` are chosen.
     pub(super) fn open(&mut self, slot: u64) -> &mut Part {
         while self.parts[self.settled].run.last() < slot {
             self.settled += 1;
@@ -110,7 +110,7 @@ impl Votes {
         self.parts.iter_mut()
     }
 
-    /// Takes out the oldest part.
+    /// Removes the oldest part.
     pub(super) fn pop(&mut self) -> Option<Part> {
         self.settled = self.settled.saturating_sub(1);
         self.parts.pop_front()
@@ -128,7 +128,7 @@ impl Votes {
     }
 }
 
-/// Two logs are the same if their votes are, however these have come.
+/// Logs with equal votes hash equally, however the votes were grouped into runs.
 impl Hash for Votes {
     fn hash<H: Hasher>(&self, state: &mut H) {
         for Part { run, lsn, contexts, .. } in &self.parts {
@@ -149,7 +149,7 @@ mod tests {
     use broadcast::{Context, Item};
     use std::collections::BTreeMap;
 
-    /// Random runs over each other, beside a map that has the last vote for each slot.
+    /// Compares random overlapping runs with a map that holds the last vote of each slot.
     #[test]
     fn the_last_vote_for_a_slot_counts_however_runs_overlap() {
         let mut rng = Rng::new(3);

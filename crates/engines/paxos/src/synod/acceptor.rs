@@ -1,6 +1,6 @@
-//! The acceptor: it promises and votes, and writes down both.
+//! The acceptor: it promises and votes, and persists both.
 //!
-//! Invariants: what it has promised only rises, and its vote is in no higher ballot than that.
+//! Invariants: the promised ballot only increases, and the vote is never in a higher ballot.
 //! Source: Lamport, "Paxos Made Simple", 2001, section 2.2, phases 1(b) and 2(b).
 
 use super::{Message, Output, Record, Vote};
@@ -9,7 +9,7 @@ use base::Lsn;
 
 #[derive(Clone, Debug, Hash)]
 pub(super) struct Acceptor {
-    /// What is on the disk, or on its way there.
+    /// The latest record, which may not be durable yet.
     record: Record,
     /// The last record that was given to the host.
     pub(super) lsn: Lsn,
@@ -20,7 +20,7 @@ impl Acceptor {
         Acceptor { record, lsn: Lsn::ZERO }
     }
 
-    /// Whether this member has lost its disk: then it is no acceptor any more.
+    /// Whether this member has lost its disk, and so is no longer an acceptor.
     pub(super) fn is_lost(&self) -> bool {
         self.record == Record::Lost
     }
@@ -43,7 +43,7 @@ impl Acceptor {
 
     /// Phase 1: promises, or refuses. A repeated `Prepare` gets the same promise again.
     pub(super) fn prepare(&mut self, ballot: Ballot, out: &mut Vec<Output>) -> Message {
-        if self.has_sworn_off(ballot) {
+        if self.is_below_promise(ballot) {
             return Message::Nack { promised: self.promised() };
         }
         let vote = self.vote();
@@ -53,10 +53,10 @@ impl Acceptor {
         Message::Promise { ballot, vote }
     }
 
-    /// Phase 2: votes, or refuses. It needs no `Prepare` before, for messages overtake each other.
-    /// In one ballot it votes once.
+    /// Phase 2: votes at most once per ballot, or refuses. No preceding `Prepare` is required,
+    /// because messages can be reordered.
     pub(super) fn accept(&mut self, vote: Vote, out: &mut Vec<Output>) -> Message {
-        if self.has_sworn_off(vote.ballot) {
+        if self.is_below_promise(vote.ballot) {
             return Message::Nack { promised: self.promised() };
         }
         if let Some(cast) = self.vote().filter(|cast| cast.ballot == vote.ballot) {
@@ -67,12 +67,12 @@ impl Acceptor {
     }
 
     /// Whether it has promised not to vote in this ballot.
-    fn has_sworn_off(&self, ballot: Ballot) -> bool {
+    fn is_below_promise(&self, ballot: Ballot) -> bool {
         ballot < self.promised()
     }
 
-    /// Writes down that the disk was lost, so that the next start finds it there.
-    pub(super) fn keep_loss(&mut self, out: &mut Vec<Output>) {
+    /// Persists that the disk was lost, for the next start.
+    pub(super) fn persist_loss(&mut self, out: &mut Vec<Output>) {
         if self.is_lost() && self.lsn == Lsn::ZERO {
             self.persist(Record::Lost, out);
         }

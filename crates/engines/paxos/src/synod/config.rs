@@ -1,4 +1,4 @@
-//! The members of a decision, what is a quorum of them, and how patient a member is.
+//! The members of a decision, their quorums and their timeouts.
 
 use super::Message;
 use base::NodeId;
@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::time::Duration;
 
-/// What a member must know. Members and sizes of quorums are the same at all members, and stay the
-/// same for as long as the decision is needed.
+/// A member's configuration. The members and quorum sizes must be the same on all members for as
+/// long as the decision is needed.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Config {
     // Invariant: `me` is among the members, and any two quorums of the two phases share a member.
@@ -15,12 +15,12 @@ pub struct Config {
     members: BTreeSet<NodeId>,
     prepare: usize,
     accept: usize,
-    /// How long a message, its answer and one sync of a disk take. Members repeat what nobody has
-    /// answered after twice this time, and later less often.
+    /// The duration of a request, its response and one fsync. Members retransmit an unanswered
+    /// message after twice this time, and then less often.
     pub round_trip: Duration,
-    /// The longest time that a proposer waits after another one has outbid it. It draws a time
-    /// below `round_trip`, doubled each time, up to this. Without back-off, which zero means, two
-    /// proposers can block each other for ever.
+    /// The maximum back-off of a proposer that was outbid. The delay is random, with a bound that
+    /// starts at `round_trip` and doubles up to this. Zero disables back-off, so that two proposers
+    /// can livelock.
     pub back_off_max: Duration,
 }
 
@@ -43,14 +43,14 @@ impl Config {
         Ok(Config { me, members, prepare, accept, round_trip, back_off_max })
     }
 
-    /// Chooses how many members must promise (phase 1), and how many must vote (phase 2).
+    /// Sets how many members must promise (phase 1) and how many must vote (phase 2).
     ///
-    /// Fewer votes make a value chosen sooner, and with more members down. In return more members
+    /// With fewer votes a value is chosen sooner and with more members down. In return more members
     /// must be up when a second proposer takes over. Seven members can decide with 3 votes if a
     /// proposer needs 5 promises.
     ///
     /// # Errors
-    /// If two quorums could miss each other, or if a quorum is none, or more than all members.
+    /// If the quorums need not intersect, or a size is 0 or exceeds the number of members.
     pub fn with_quorums(self, prepare: usize, accept: usize) -> Result<Config, ConfigError> {
         let members = self.members.len();
         if let Some(size) = [prepare, accept].into_iter().find(|size| !(1..=members).contains(size))
@@ -69,14 +69,14 @@ impl Config {
         self.me
     }
 
-    /// All members, this one too.
+    /// All members, including this one.
     #[must_use]
     pub fn members(&self) -> &BTreeSet<NodeId> {
         &self.members
     }
 
-    /// Whether this message can come from this node: a member, which leads only its own ballots.
-    pub(super) fn lets_in(&self, from: NodeId, message: &Message) -> bool {
+    /// Whether the sender is a member, and uses only its own ballots in this message.
+    pub(super) fn accepts_from(&self, from: NodeId, message: &Message) -> bool {
         let leader = match message {
             Message::Prepare { ballot } | Message::Accept { ballot, .. } => ballot.node,
             Message::Promise { .. }
@@ -104,19 +104,19 @@ impl Config {
 pub enum ConfigError {
     /// This node is not among the members.
     NotAMember(NodeId),
-    /// No members can be a quorum of this size.
+    /// A quorum of this size is impossible.
     NoQuorum {
         /// The size that was asked for.
         size: usize,
         /// How many members there are.
         members: usize,
     },
-    /// A quorum that promises and one that votes need not share a member. A proposer could then
-    /// miss that a value is chosen, and have another one chosen.
+    /// The two quorums need not intersect. A proposer could then miss a chosen value and have
+    /// another one chosen.
     Disjoint {
-        /// How many members were to promise.
+        /// The requested phase 1 quorum size.
         prepare: usize,
-        /// How many members were to vote.
+        /// The requested phase 2 quorum size.
         accept: usize,
         /// How many members there are.
         members: usize,

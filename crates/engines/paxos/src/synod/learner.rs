@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 
 #[derive(Clone, Debug, Default, Hash)]
 pub(super) struct Learner {
-    /// The highest vote that was heard of each acceptor.
+    /// The highest vote received from each acceptor.
     votes: BTreeMap<NodeId, Vote>,
     /// The chosen value, once it is known.
     pub(super) chosen: Option<Bytes>,
@@ -20,7 +20,7 @@ pub(super) struct Learner {
 
 impl Learner {
     /// An acceptor has voted. Returns the value if this makes it chosen.
-    pub(super) fn hear(&mut self, from: NodeId, vote: Vote, quorum: usize) -> Option<Bytes> {
+    pub(super) fn count(&mut self, from: NodeId, vote: Vote, quorum: usize) -> Option<Bytes> {
         if self.votes.get(&from).is_some_and(|known| known.ballot >= vote.ballot) {
             return None;
         }

@@ -1,5 +1,5 @@
-//! The member: it passes what comes to its three roles, and says what must be durable before which
-//! message leaves.
+//! The member: dispatches inputs to its three roles, and gates each message on the record that it
+//! depends on.
 
 use super::acceptor::Acceptor;
 use super::learner::Learner;
@@ -18,24 +18,24 @@ pub struct Synod {
     acceptor: Acceptor,
     learner: Learner,
     attempt: Attempt,
-    /// What the host wants to be chosen.
+    /// The value that the host has proposed.
     wish: Bytes,
     /// The highest ballot that this member knows of.
     seen: Ballot,
-    /// How often it was outbid, or got no answer.
+    /// How often the member was outbid or timed out.
     failures: u32,
     timer: Option<Time>,
-    /// Up to here its records are durable.
+    /// The last durable record.
     durable: Lsn,
-    /// Messages to itself. They wait for the disk like those to others, so that its own promise and
-    /// its own vote count no sooner than another member's.
+    /// Messages to itself. They wait for the disk like all others, so that its own promise and vote
+    /// count only when they are durable.
     own: Vec<(Lsn, Message)>,
 }
 
 impl Synod {
-    /// A member with what its disk has. It does nothing by itself: a host that still wants a value
-    /// after a crash proposes it again. `rng` needs a seed of its own, or two proposers wait equally
-    /// long and meet again.
+    /// Starts a member from its stored record. The member is passive: after a crash the host must
+    /// propose again. `rng` needs a distinct seed, or two proposers back off equally long and
+    /// collide again.
     #[must_use]
     pub fn recover(config: Config, record: Record, rng: Rng) -> Synod {
         assert!(config.round_trip > Duration::ZERO, "it would repeat its messages without a pause");
@@ -64,7 +64,7 @@ impl Synod {
     fn propose(&mut self, now: Time, value: Bytes, out: &mut Vec<Output>) {
         assert!(value.len() <= VALUE_SIZE_MAX, "a value has at most {VALUE_SIZE_MAX} bytes");
         if self.acceptor.is_lost() {
-            // It may have proposed before in any ballot that it could take now.
+            // It may already have proposed in any ballot that it could pick now.
             return self.ask(now, out);
         }
         match self.attempt {
@@ -79,18 +79,18 @@ impl Synod {
     fn ask(&mut self, now: Time, out: &mut Vec<Output>) {
         if matches!(self.attempt, Attempt::Idle) {
             self.attempt = Attempt::Asking;
-            self.press_on(now, out);
+            self.send_to_pending(now, out);
         }
     }
 
     fn begin_ballot(&mut self, now: Time, out: &mut Vec<Output>) {
         self.seen = self.seen.next(self.config.me());
         self.attempt = Attempt::prepare(self.seen);
-        self.press_on(now, out);
+        self.send_to_pending(now, out);
     }
 
-    /// Sends what the attempt needs to all members that have not answered yet.
-    fn press_on(&mut self, now: Time, out: &mut Vec<Output>) {
+    /// Sends the current attempt's message to all members that have not responded yet.
+    fn send_to_pending(&mut self, now: Time, out: &mut Vec<Output>) {
         let message = match &self.attempt {
             Attempt::Idle | Attempt::BackingOff => return,
             Attempt::Asking => Message::Ask,
@@ -127,12 +127,12 @@ impl Synod {
             return self.begin_ballot(now, out);
         }
         self.failures += 1;
-        self.press_on(now, out);
+        self.send_to_pending(now, out);
     }
 
-    /// Gives way if this ballot outbids the one of this member. A random wait lets one of several
-    /// proposers come through before the next begins.
-    fn hear_of(&mut self, ballot: Ballot, now: Time) {
+    /// Backs off if this ballot outbids the member's own. The random delay lets one of several
+    /// proposers finish before the next one starts.
+    fn observe_ballot(&mut self, ballot: Ballot, now: Time) {
         self.seen = self.seen.max(ballot);
         if self.attempt.ballot().is_some_and(|own| own < ballot) {
             self.attempt = Attempt::BackingOff;
@@ -147,10 +147,10 @@ impl Synod {
             return self.tell(from, &message, value, out);
         }
         if let Some(ballot) = message.ballot() {
-            self.hear_of(ballot, now);
+            self.observe_ballot(ballot, now);
         }
         match message {
-            // It does not know what it has promised and voted for.
+            // It has forgotten its promises and votes.
             Message::Prepare { .. } | Message::Accept { .. } if self.acceptor.is_lost() => {}
             Message::Prepare { ballot } => {
                 let answer = self.acceptor.prepare(ballot, out);
@@ -168,14 +168,14 @@ impl Synod {
             Message::Promise { ballot, vote } => {
                 self.attempt.promised(from, ballot, vote);
                 if self.attempt.propose(self.config.prepare_quorum(), &self.wish) {
-                    self.press_on(now, out);
+                    self.send_to_pending(now, out);
                 }
             }
             Message::Accepted(vote) => {
-                let chosen = self.learner.hear(from, vote, self.config.accept_quorum());
+                let chosen = self.learner.count(from, vote, self.config.accept_quorum());
                 chosen.into_iter().for_each(|value| self.learn(value, out));
             }
-            Message::Nack { .. } => {} // the ballot in it was all that it had to say
+            Message::Nack { .. } => {} // only its ballot matters
             Message::Ask => {
                 let vote = self.acceptor.vote().map(Message::Accepted);
                 vote.into_iter().for_each(|vote| self.send(from, vote, out));
@@ -184,7 +184,7 @@ impl Synod {
         }
     }
 
-    /// Answers with the chosen value whoever still works on the decision.
+    /// Sends the chosen value to a member that is still trying to decide.
     fn tell(&mut self, to: NodeId, message: &Message, value: Bytes, out: &mut Vec<Output>) {
         match message {
             Message::Prepare { .. } | Message::Accept { .. } | Message::Ask => {
@@ -214,19 +214,19 @@ impl Synod {
         }
     }
 
-    /// The record that must be durable before this message may leave.
+    /// The record that must be durable before this message is sent.
     fn must_be_durable(&self, message: &Message) -> Lsn {
         match message {
-            // After a crash this member would else vote in a ballot that it has sworn off, or
-            // forget a vote that made a value chosen.
+            // Otherwise, after a crash, this member could break its promise or forget a vote that
+            // made a value chosen.
             Message::Promise { .. } | Message::Accepted(_) => self.acceptor.lsn,
-            // After a crash it would else take the same ballot again, for another value. Its own
-            // promise prevents that, and was written when the ballot began.
+            // Otherwise, after a crash, it could reuse the ballot for another value. Its own
+            // promise, written when the ballot began, prevents that.
             Message::Accept { ballot, .. } => {
                 assert!(self.acceptor.promised() >= *ballot, "its own promise comes first");
                 self.acceptor.lsn
             }
-            // These claim nothing of this member's disk.
+            // These do not depend on this member's disk.
             Message::Prepare { .. }
             | Message::Nack { .. }
             | Message::Ask
@@ -234,7 +234,7 @@ impl Synod {
         }
     }
 
-    /// The next message to itself for which its disk is ready.
+    /// The next message to itself whose record is durable.
     fn next_own(&mut self) -> Option<Message> {
         let ready = self.own.iter().position(|(after, _)| *after <= self.durable)?;
         Some(self.own.remove(ready).1)
@@ -246,7 +246,7 @@ impl Machine for Synod {
     type Output = Output;
 
     fn handle(&mut self, now: Time, input: Input, out: &mut Vec<Output>) {
-        self.acceptor.keep_loss(out);
+        self.acceptor.persist_loss(out);
         match (input, &self.learner.chosen) {
             (Input::Proposed(_) | Input::Asked, Some(value)) => {
                 out.push(Output::Chosen(value.clone()));
@@ -254,7 +254,7 @@ impl Machine for Synod {
             (Input::Proposed(value), None) => self.propose(now, value, out),
             (Input::Asked, None) => self.ask(now, out),
             (Input::Received { from, message }, _) => {
-                if self.config.lets_in(from, &message) {
+                if self.config.accepts_from(from, &message) {
                     self.receive(now, from, message, out);
                 }
             }
@@ -274,5 +274,5 @@ impl Machine for Synod {
     }
 }
 
-/// The back-off stops doubling after so many failures, even if its limit is higher.
+/// The back-off stops doubling after this many failures, even if its limit is higher.
 const DOUBLINGS_MAX: u32 = 16;

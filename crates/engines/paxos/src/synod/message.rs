@@ -1,7 +1,7 @@
-//! What members say to each other and write down, and both as bytes.
+//! The messages and the durable record, with their encodings.
 //!
-//! [`replication::frames`] says how a frame looks. Its body begins with the kind of the message or record.
-//! A ballot is two numbers, its round and its proposer; a value stands behind its length.
+//! [`replication::frames`] describes the framing. A body starts with the kind of the message or
+//! record. A ballot is encoded as round and proposer, and a value has a length prefix.
 
 use crate::Ballot;
 use base::NodeId;
@@ -19,11 +19,10 @@ pub struct Vote {
     pub value: Bytes,
 }
 
-/// A message from one member to another. It may be lost, come twice, or come late.
+/// A message between members. It may be lost, duplicated or delayed.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Message {
-    /// Phase 1, from a proposer to all acceptors: it begins a ballot, and asks what they have voted
-    /// for.
+    /// Phase 1, from a proposer to all acceptors: starts a ballot and requests their votes.
     Prepare {
         /// A ballot of the sender.
         ballot: Ballot,
@@ -45,15 +44,15 @@ pub enum Message {
     /// From an acceptor to all members: it has voted. The value is chosen when a quorum has voted
     /// in the same ballot.
     Accepted(Vote),
-    /// The answer to a `Prepare` or `Accept` that came too late: the sender has promised not to
-    /// vote in it. It saves time; a proposer that never gets it is as safe.
+    /// The response to a `Prepare` or `Accept` in a ballot below the sender's promise. It only
+    /// saves time and is not needed for safety.
     Nack {
         /// The ballot that the proposer has to outbid.
         promised: Ballot,
     },
-    /// From a member that wants to know what is chosen, and proposes nothing.
+    /// From a member that wants to learn the chosen value without proposing.
     Ask,
-    /// The answer of a member that knows the chosen value to `Prepare`, `Accept` and `Ask`.
+    /// The response to `Prepare`, `Accept` and `Ask` from a member that knows the chosen value.
     Chosen {
         /// The chosen value.
         value: Bytes,
@@ -86,12 +85,11 @@ impl Message {
         out.into()
     }
 
-    /// Reads one frame. The value is a slice of it, not a copy. Where frames come as a stream,
-    /// [`replication::frames::frame_len`] with [`BODY_SIZE_MAX`] finds their ends.
+    /// Decodes one frame. The value is a slice of it, not a copy. To split a stream into frames,
+    /// use [`replication::frames::frame_len`] with [`BODY_SIZE_MAX`].
     ///
     /// # Errors
-    /// If these bytes are not one whole message, with the reason. They come from no member then, or
-    /// were damaged on their way.
+    /// If the bytes are not exactly one message: they are corrupt, or were not sent by a member.
     pub fn decode(frame: &Bytes) -> Result<Message, &'static str> {
         let mut body = whole_body(frame)?;
         let rest = &mut body;
@@ -108,10 +106,10 @@ impl Message {
             CHOSEN => Message::Chosen { value: value(frame, rest)? },
             _ => return Err("it is of no kind that there is"),
         };
-        if body.is_empty() { Ok(message) } else { Err("it is longer than its fields") }
+        if body.is_empty() { Ok(message) } else { Err("it has trailing bytes") }
     }
 
-    /// The highest ballot that this message tells of.
+    /// The highest ballot that this message mentions.
     pub(super) fn ballot(&self) -> Option<Ballot> {
         match self {
             Message::Prepare { ballot }
@@ -124,24 +122,24 @@ impl Message {
     }
 }
 
-/// What a member has on its disk. Each record replaces the one before.
+/// A member's durable state. Each record replaces the previous one.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Record {
-    /// What this acceptor has promised, and its last vote.
+    /// The acceptor's promise and last vote.
     Acceptor {
         /// It votes in no lower ballot.
         promised: Ballot,
         /// Its last vote, if it has voted.
         vote: Option<Vote>,
     },
-    /// This member has lost an earlier record. It may have promised and voted, and does not know
-    /// what. So it never promises, votes or proposes again, and only learns.
+    /// This member has lost an earlier record, and with it any promises and votes. It never
+    /// promises, votes or proposes again, and only learns.
     Lost,
 }
 
 impl Record {
-    /// What the disk of a new member gets, once, before its first start. From then on a disk
-    /// without a record is [`Record::Lost`].
+    /// The record to write once, before a new member's first start. After that a missing record
+    /// means [`Record::Lost`].
     pub const FIRST: Record = Record::Acceptor { promised: Ballot::ZERO, vote: None };
 
     /// The record as bytes with a checksum.
@@ -157,11 +155,11 @@ impl Record {
         out.into()
     }
 
-    /// Reads a record.
+    /// Decodes a record.
     ///
     /// # Errors
-    /// If these bytes are not one whole record. If they were durable once, then the member has lost
-    /// its disk: an older record in their place would be wrong.
+    /// If the bytes are not exactly one record. If they had been durable, the member must be
+    /// treated as having lost its disk; falling back to an older record is unsafe.
     pub fn decode(frame: &Bytes) -> Result<Record, &'static str> {
         let mut body = whole_body(frame)?;
         let record = match byte(&mut body)? {
@@ -172,7 +170,7 @@ impl Record {
             LOST => Record::Lost,
             _ => return Err("it is of no kind that there is"),
         };
-        if body.is_empty() { Ok(record) } else { Err("it is longer than its fields") }
+        if body.is_empty() { Ok(record) } else { Err("it has trailing bytes") }
     }
 }
 
@@ -190,12 +188,12 @@ fn put_state(out: &mut Vec<u8>, kind: u8, promised: Ballot, vote: Option<&Vote>)
     }
 }
 
-/// The body of a frame that has nothing behind it.
+/// The body of a frame without trailing bytes.
 fn whole_body(frame: &Bytes) -> Result<&[u8], &'static str> {
     match frame_len(frame, BODY_SIZE_MAX)? {
         Some(len) if len == frame.len() => body(frame),
-        Some(_) => Err("more bytes follow it"),
-        None => Err("it is not whole"),
+        Some(_) => Err("it has trailing bytes"),
+        None => Err("it is incomplete"),
     }
 }
 
@@ -228,13 +226,13 @@ fn state(frame: &Bytes, rest: &mut &[u8]) -> Result<(Ballot, Option<Vote>), &'st
     Ok((promised, vote))
 }
 
-/// The longest value, in bytes. Each vote is sent to all members with its value, so whoever decides
-/// on more should decide on its digest.
+/// The maximum size of a value, in bytes. Each vote is sent to all members with its value, so
+/// decide on a digest of anything larger.
 pub const VALUE_SIZE_MAX: usize = 1 << 20;
 /// The longest body of a frame, in bytes: a promise with a vote.
 pub const BODY_SIZE_MAX: usize = 1 + 2 * 8 + 1 + 2 * 8 + 4 + VALUE_SIZE_MAX;
-/// The highest round of a ballot that comes from outside. No proposer ever gets there by itself,
-/// and above it there is always a next one.
+/// The highest round accepted from a peer. No proposer reaches it in practice, and the next round
+/// cannot overflow.
 const ROUND_MAX: u64 = 1 << 62;
 
 const PREPARE: u8 = 1;

@@ -1,6 +1,6 @@
-//! The proposer: how far this member is with having a value chosen.
+//! The proposer: this member's progress towards having a value chosen.
 //!
-//! Invariant: it proposes in a ballot only once a quorum has promised, and then one value.
+//! Invariant: it proposes in a ballot only once a quorum has promised, and then only one value.
 //! Source: Lamport, "Paxos Made Simple", 2001, section 2.2, phases 1(a) and 2(a).
 
 use super::Vote;
@@ -9,15 +9,15 @@ use base::NodeId;
 use bytes::Bytes;
 use std::collections::BTreeSet;
 
-/// What a member does to have a value chosen, or to learn which one is.
+/// A member's attempt to have a value chosen, or to learn the chosen value.
 #[derive(Clone, Debug, Default, Hash)]
 pub(super) enum Attempt {
-    /// Nothing: it only answers others.
+    /// The member only responds to others.
     #[default]
     Idle,
-    /// It asks the others what is chosen, and proposes nothing.
+    /// It queries the others for the chosen value without proposing.
     Asking,
-    /// Another proposer has a higher ballot. This one waits before it outbids it.
+    /// It was outbid, and waits before it starts a higher ballot.
     BackingOff,
     /// Phase 1: it waits for promises.
     Preparing { ballot: Ballot, promises: BTreeSet<NodeId>, highest: Highest<Bytes> },
@@ -31,7 +31,7 @@ impl Attempt {
         Attempt::Preparing { ballot, promises: BTreeSet::new(), highest: Highest::default() }
     }
 
-    /// The ballot that is under way.
+    /// The ballot in progress.
     pub(super) fn ballot(&self) -> Option<Ballot> {
         match self {
             Attempt::Preparing { ballot, .. } | Attempt::Proposing { ballot, .. } => Some(*ballot),
@@ -51,8 +51,8 @@ impl Attempt {
         }
     }
 
-    /// Begins phase 2 if a quorum has promised; returns whether it does. The proposer is bound to
-    /// the highest vote that it was told of, and may propose its own `wish` only if there is none.
+    /// Starts phase 2 if a quorum has promised, and returns whether it did. The proposer must adopt
+    /// the highest reported vote, and may propose its own `wish` only if there is none.
     pub(super) fn propose(&mut self, quorum: usize, wish: &Bytes) -> bool {
         let Attempt::Preparing { ballot, promises, highest } = self else { return false };
         if promises.len() < quorum {

@@ -1,4 +1,4 @@
-//! Strangers, and members that say what cannot be: each ends its own connection, with one reason.
+//! Unknown peers and protocol violations: each closes only its own connection, with one reason.
 
 use super::room::{CLUSTER, Room, ms};
 use super::{accept, alone, ballot, hand_over, no_op};
@@ -22,7 +22,7 @@ fn is_refused(room: &mut Room, link: LinkId, with: &str) {
 }
 
 #[test]
-fn strangers_are_refused() {
+fn incompatible_peers_are_refused() {
     let hello = |version, cluster, from, to| {
         let (history, from, to) = (0, NodeId(from), NodeId(to));
         Message::Greeting(Greeting { version, cluster, history, from }, Some(to))
@@ -31,7 +31,7 @@ fn strangers_are_refused() {
         (hello(Message::VERSION, 9, 2, 1), "cluster 0x9"),
         (hello(Message::VERSION + 1, CLUSTER, 2, 1), "version 2"),
         (hello(Message::VERSION, CLUSTER, 2, 3), "looks for 3"),
-        (Message::HandOver { ballot: ballot(9, 2) }, "does not greet"),
+        (Message::HandOver { ballot: ballot(9, 2) }, "did not send a greeting"),
     ];
     for (message, reason) in told {
         let mut room = alone();
@@ -48,7 +48,7 @@ fn bytes_that_cannot_be_read_close_one_connection_only() {
     wrong[9] ^= 1;
     for (bytes, reason) in [
         (wrong, "checksum"),
-        (b"GET / HTTP/1.1\r\n\r\n".to_vec(), "longer than any"),
+        (b"GET / HTTP/1.1\r\n\r\n".to_vec(), "exceeds the size limit"),
         (vec![0; 20], "empty"),
     ] {
         let mut room = alone();
@@ -60,22 +60,22 @@ fn bytes_that_cannot_be_read_close_one_connection_only() {
 }
 
 #[test]
-fn who_says_nothing_is_closed_after_a_while() {
+fn a_silent_connection_times_out() {
     let mut room = alone();
     let link = room.dial_silently(2, 1);
     room.run(ms(6_000));
-    is_refused(&mut room, link, "did not say whose");
+    is_refused(&mut room, link, "handshake timed out");
 }
 
 #[test]
-fn what_no_leader_says_is_refused() {
+fn invalid_leader_messages_are_refused() {
     let (own, other) = (ballot(3, 2), ballot(3, 3));
     let lead = |ballot| Message::Lead { ballot, chosen: 0, round: 1, beat: false };
     for (message, reason) in [
-        (lead(other), "member 2 leads in ballot 3.3"),
-        (accept(0, own, 1, vec![]), "slots 1 to 0 do not go on from 0"),
-        (accept(0, own, 7, vec![no_op(own)]), "slots 7 to 7 do not go on from 0"),
-        (Message::Led { ballot: own, round: 1 }, "the other side"),
+        (lead(other), "member 2 claims to lead ballot 3.3"),
+        (accept(0, own, 1, vec![]), "slots 1 to 0 do not follow slot 0"),
+        (accept(0, own, 7, vec![no_op(own)]), "slots 7 to 7 do not follow slot 0"),
+        (Message::Led { ballot: own, round: 1 }, "wrong direction"),
     ] {
         let mut room = alone();
         let link = room.dial_as(2, 1);
@@ -86,7 +86,7 @@ fn what_no_leader_says_is_refused() {
 }
 
 #[test]
-fn who_accepts_what_was_never_proposed_is_refused() {
+fn accepting_an_unproposed_slot_is_refused() {
     let own = ballot(5, 1);
     for message in [
         Message::Follow { ballot: own, upto: 9, votes: true },
@@ -98,7 +98,7 @@ fn who_accepts_what_was_never_proposed_is_refused() {
         assert_eq!(room.status(1).role, Role::Leader);
         room.answer_as(2, 1, &message);
         let told = room.told(1);
-        assert!(told.iter().any(|line| line.contains("1 is the last that was proposed")));
+        assert!(told.iter().any(|line| line.contains("the last proposed slot is 1")));
         assert_eq!(room.status(1).chosen, 0);
     }
 }

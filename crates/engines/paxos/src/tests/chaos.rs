@@ -1,14 +1,14 @@
-//! Random worlds by seed.
+//! Seeded random simulations.
 
 use super::room::Setup;
 use ::room::chaos::{World, run};
 
 #[test]
-fn random_worlds_keep_all_invariants_and_come_together() {
+fn random_runs_keep_all_invariants_and_converge() {
     if let Some(reached) = run::<Setup>("PAXOS", 150) {
-        assert!(reached.applied > 1000 && reached.led > 300, "too little happens");
-        assert!(reached.reads > 300 && reached.states > 25, "too little happens");
-        assert!(reached.changes > 50, "too little happens");
+        assert!(reached.applied > 1000 && reached.led > 300, "the run has too little activity");
+        assert!(reached.reads > 300 && reached.states > 25, "the run has too little activity");
+        assert!(reached.changes > 50, "the run has too little activity");
     }
 }
 

@@ -1,9 +1,9 @@
-//! Ensembles in which some members hear only some others. Connections stay open; nothing comes.
+//! Partial connectivity: connections stay open, but some deliver nothing.
 
 use super::room::{Room, ms};
 use crate::status::Role;
 
-/// Five members, led by 5. From now on all hear only 1, the hub.
+/// Five members, led by 5. From now on all are connected only to the hub, member 1.
 fn hub(mut room: Room) -> Room {
     for one in 2..=5 {
         (one + 1..=5).for_each(|other| room.cut(one, other));
@@ -11,7 +11,7 @@ fn hub(mut room: Room) -> Room {
     room
 }
 
-/// Member 1 leads within a few timeouts, stays the leader, and everybody applies what it proposes.
+/// Member 1 becomes leader within a few timeouts and stays leader, and all members apply its items.
 fn assert_served_by_hub(mut room: Room, before: usize) {
     let began = room.now;
     room.until("1 leads all", |room| {
@@ -22,7 +22,7 @@ fn assert_served_by_hub(mut room: Room, before: usize) {
     let ballot = room.status(1).promised;
     room.propose(1, &["served"]);
     room.run(ms(10_000));
-    assert_eq!(room.status(1).promised, ballot, "nobody else tries to lead");
+    assert_eq!(room.status(1).promised, ballot, "no other member tries to lead");
     (1..=5).for_each(|id| assert_eq!(room.state(id).len(), before + 1, "member {id}"));
 }
 
@@ -73,12 +73,12 @@ fn scenario_52_chained_the_leader_stays_while_it_has_a_quorum() {
 }
 
 #[test]
-fn scenario_53_a_leader_that_is_heard_and_hears_nobody_is_replaced_and_so_the_other_way_round() {
-    for is_heard in [true, false] {
+fn scenario_53_a_leader_with_one_way_connectivity_is_replaced() {
+    for is_complete in [true, false] {
         let mut room = Room::of(3);
         room.elect_one(1);
         for id in 2..=3 {
-            if is_heard { room.net.block(id, 1) } else { room.net.block(1, id) }
+            if is_complete { room.net.block(id, 1) } else { room.net.block(1, id) }
         }
         room.run(ms(5_000));
         let leader = room.primary().expect("2 and 3 are a quorum");
@@ -93,7 +93,7 @@ fn scenario_53_a_leader_that_is_heard_and_hears_nobody_is_replaced_and_so_the_ot
 }
 
 #[test]
-fn scenario_54_services_reach_the_primary_and_are_answered_behind_what_it_has_seen() {
+fn scenario_54_answers_arrive_after_the_items_that_the_primary_has_seen() {
     use broadcast::Input;
     let mut room = Room::of(3);
     room.elect_one(1);
@@ -106,13 +106,13 @@ fn scenario_54_services_reach_the_primary_and_are_answered_behind_what_it_has_se
     room.give(1, Input::Answer { to, letter: super::item("an answer") });
     room.flow();
     let is_answered = |room: &Room| room.members[&2].letters.contains(&super::item("an answer"));
-    assert!(!is_answered(&room), "2 has not applied what the answer rests on");
+    assert!(!is_answered(&room), "2 has not applied what the answer depends on");
     room.release_disk(2);
     assert!(is_answered(&room));
 }
 
 #[test]
-fn scenario_55_a_majority_that_comes_and_goes_costs_few_ballots() {
+fn scenario_55_a_flapping_majority_costs_few_ballots() {
     let mut room = Room::of(5);
     room.elect();
     for round in 0..30 {
@@ -145,7 +145,7 @@ fn the_voter_with_the_highest_priority_leads_as_soon_as_it_can() {
 }
 
 #[test]
-fn without_a_quorum_nobody_begins_a_ballot() {
+fn no_ballot_starts_without_a_quorum() {
     let mut room = Room::empty(&[1, 2, 3, 4, 5], &[]);
     [1, 2].into_iter().for_each(|id| room.start(id));
     room.run(ms(20_000));

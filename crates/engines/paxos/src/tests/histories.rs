@@ -1,15 +1,15 @@
-//! Logs that begin with a state from elsewhere: whose are one, and whose must not meet.
+//! Logs that begin with an imported state: which are compatible, and which must be kept apart.
 
 use super::room::{Room, item, members, ms};
 use crate::{HISTORY, ROUND};
 use base::Zxid;
 use broadcast::Base;
 
-/// The place that a log of another engine ended at: its fifth entry of epoch 3.
+/// The last zxid of another engine's log: the fifth entry of epoch 3.
 const AT: Zxid = Zxid(3 << 32 | 5);
 const MOVED: u64 = 1 << 61 | 7;
 
-/// Members whose logs begin with the state at a place, each as a history.
+/// Members whose logs begin with an imported state, each given by id, zxid and history.
 fn moved(begins: &[(u64, Zxid, u64)]) -> Room {
     let mut room = Room::empty(&[1, 2, 3], &[]);
     for (id, at, history) in begins {
@@ -27,7 +27,7 @@ fn moved(begins: &[(u64, Zxid, u64)]) -> Room {
 }
 
 #[test]
-fn the_order_goes_on_behind_a_state_from_elsewhere() {
+fn the_order_continues_after_an_imported_state() {
     let mut room = moved(&[(1, AT, MOVED), (2, AT, MOVED), (3, AT, MOVED)]);
     let leader = room.elect();
     assert!(room.status(leader).promised.round > 3);
@@ -59,7 +59,7 @@ fn members_that_began_with_other_states_do_not_count_each_other() {
 }
 
 #[test]
-fn who_has_no_log_takes_the_history_of_its_leaders_state() {
+fn an_empty_member_adopts_the_history_of_its_leaders_snapshot() {
     let mut room = moved(&[(1, AT, MOVED), (2, AT, MOVED)]);
     room.elect_one(1);
     room.propose(1, &["a"]);

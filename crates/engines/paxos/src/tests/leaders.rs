@@ -1,4 +1,4 @@
-//! What leaders have chosen, what they take over, and how they end.
+//! Leaders: choosing values, adopting earlier votes and stepping down.
 
 use super::room::{Room, ms};
 use super::{accept, alone, ballot, hand_over, no_op, proposed, value};
@@ -45,7 +45,7 @@ fn one_of_three_is_accepted() -> Room {
 }
 
 #[test]
-fn scenarios_18_31_a_new_leader_completes_what_is_there_of_a_batch() {
+fn scenarios_18_31_a_new_leader_completes_the_surviving_part_of_a_batch() {
     let mut room = one_of_three_is_accepted();
     room.crash(1);
     room.heal_anew();
@@ -59,7 +59,7 @@ fn scenarios_18_31_a_new_leader_completes_what_is_there_of_a_batch() {
 }
 
 #[test]
-fn scenario_23_a_leader_that_was_replaced_says_nothing_of_the_outcome() {
+fn scenario_23_a_replaced_leader_reports_no_outcome() {
     let mut room = Room::of(3);
     room.elect_one(1);
     room.hold_disk(1);
@@ -77,7 +77,7 @@ fn scenario_23_a_leader_that_was_replaced_says_nothing_of_the_outcome() {
     assert_eq!((room.outcome(1, accepted), room.outcome(1, lost)), (None, None));
 }
 
-/// No log has a gap, so a vote behind one proves nothing: the slots are free.
+/// No log has a gap, so a vote after a gap cannot be chosen, and those slots are free.
 #[test]
 fn scenario_18_a_leader_takes_over_what_is_reported_up_to_the_first_gap() {
     let mut room = alone();
@@ -121,7 +121,7 @@ fn scenario_22_a_leader_that_was_replaced_is_refused_and_learns_the_ballot() {
     let nack = Message::Nack { ballot: ballot(6, 2), promised: ballot(7, 3) };
     assert!(room.heard(2, old).is_some_and(|heard| heard.contains(&nack)));
     assert_eq!(room.status(1).last_slot, 0, "it has not voted");
-    // The other side of it: member 1 leads, and is told so.
+    // The opposite direction: member 1 leads and receives the refusal.
     let mut room = alone();
     hand_over(&mut room, ballot(4, 2));
     let own = ballot(5, 1);
@@ -135,7 +135,7 @@ fn scenario_22_a_leader_that_was_replaced_is_refused_and_learns_the_ballot() {
 }
 
 #[test]
-fn a_leader_that_stood_still_has_nothing_chosen_any_more() {
+fn a_paused_leader_gets_nothing_chosen() {
     let mut room = Room::of(3);
     room.elect_one(1);
     room.pause(1);
@@ -160,13 +160,13 @@ fn scenario_24_a_leader_without_a_quorum_steps_down_and_refuses() {
     assert_eq!(room.status(1).role, Role::Leader);
     room.run(ms(300));
     assert_eq!(room.status(1).role, Role::Follower);
-    assert!(room.told(1).iter().any(|line| line.contains("no quorum was heard for 1000 ms")));
+    assert!(room.told(1).iter().any(|line| line.contains("no response from a quorum for 1000 ms")));
     let refused = room.propose(1, &["b"])[0];
     assert_eq!(room.outcome(1, refused), Some(Some(Decision::Rejected(Refusal::NotPrimary))));
 }
 
 #[test]
-fn scenario_25_no_more_is_under_way_than_the_limits_allow() {
+fn scenario_25_proposals_in_flight_stay_within_the_limits() {
     let mut room = Room::empty(&[1, 2, 3], &[]);
     (room.setup.limits.append_size_max, room.setup.limits.inflight_max) = (1, 2);
     room.setup.limits.uncommitted_bytes_max = 5;
@@ -185,7 +185,7 @@ fn scenario_25_no_more_is_under_way_than_the_limits_allow() {
 }
 
 #[test]
-fn an_item_too_long_for_a_frame_is_refused_and_one_alone_is_never_too_much() {
+fn an_oversized_item_is_refused_and_a_single_item_passes_the_byte_limit() {
     let mut room = Room::empty(&[1], &[]);
     room.setup.limits.uncommitted_bytes_max = 5;
     room.setup.limits.frame_size_max = 1000;

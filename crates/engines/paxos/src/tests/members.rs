@@ -1,4 +1,4 @@
-//! Changes of the members.
+//! Reconfiguration.
 
 use super::room::{Room, ms};
 use super::{accept, alone, ballot, hand_over, no_op, proposed, value};
@@ -7,10 +7,10 @@ use crate::run::Run;
 use crate::status::Role;
 use broadcast::{Decision, Refusal};
 
-/// Member 3 was made the only one, and has chosen a value behind that. Member 1 leads by the old
-/// members, and hears of that vote when it asks for nothing of the kind yet.
+/// Member 3 became the only member and has chosen a later value. Member 1 leads in the old
+/// configuration, and receives the report of that vote before it needs it.
 #[test]
-fn a_promise_by_the_old_members_tells_a_leader_nothing_of_the_new_ones() {
+fn a_promise_by_the_old_members_does_not_cover_the_new_ones() {
     let mut room = alone();
     let (link, first) = (room.dial_as(2, 1), ballot(3, 2));
     let change = value(first, 1, "members 3 ");
@@ -44,7 +44,7 @@ fn voters(room: &Room, id: u64) -> Vec<u64> {
 }
 
 #[test]
-fn scenario_38_members_come_and_go_under_load() {
+fn scenario_38_members_are_added_and_removed_under_load() {
     let mut room = Room::of(3);
     room.elect_one(1);
     [4, 5].into_iter().for_each(|id| room.start(id));
@@ -67,7 +67,7 @@ fn scenario_38_members_come_and_go_under_load() {
 }
 
 #[test]
-fn scenario_38_nothing_is_chosen_behind_a_change_without_the_new_members() {
+fn scenario_38_nothing_is_chosen_after_a_change_without_the_new_members() {
     let mut room = Room::of(3);
     room.elect_one(1);
     // 4 and 5 do not run.
@@ -76,12 +76,12 @@ fn scenario_38_nothing_is_chosen_behind_a_change_without_the_new_members() {
     assert_eq!(room.status(1).chosen, 3, "the change itself, by the old ones");
     assert_eq!(room.outcome(1, contexts[0]), None, "it is not delivered yet");
     room.run(ms(5_000));
-    assert_eq!(room.primary(), None, "no quorum of the new ones is there");
+    assert_eq!(room.primary(), None, "no quorum of the new members is running");
     [4, 5].into_iter().for_each(|id| room.start(id));
     let leader = room.lead();
     room.run(ms(1_000));
     assert_eq!(voters(&room, leader), [1, 4, 5]);
-    assert_eq!(room.state(4), ["members 1,4,5 "], "and what waited behind it is lost");
+    assert_eq!(room.state(4), ["members 1,4,5 "], "and the proposals queued after it are lost");
 }
 
 #[test]
@@ -112,8 +112,8 @@ fn scenario_39_a_leader_that_is_removed_hands_over() {
     room.propose(leader, &["b"]);
     room.run(ms(5_000));
     assert_eq!(room.state(leader), ["members 2,3 ", "b"]);
-    assert_eq!(room.primary(), Some(leader), "the old one disturbs nobody");
-    assert_eq!(room.state(1).len(), 1, "and is told no more");
+    assert_eq!(room.primary(), Some(leader), "the old leader causes no disruption");
+    assert_eq!(room.state(1).len(), 1, "and receives no more messages");
 }
 
 #[test]
@@ -124,7 +124,7 @@ fn scenario_40_a_new_leader_ends_the_change_that_it_finds() {
     room.net.block(2, 1);
     room.net.block(3, 1);
     room.propose(1, &["members 2,3 ", "b"]);
-    assert_eq!(room.status(2).last_slot, 3, "nothing is proposed behind it");
+    assert_eq!(room.status(2).last_slot, 3, "nothing is proposed after it");
     room.crash(1);
     room.heal_anew();
     let leader = room.elect();
@@ -134,7 +134,7 @@ fn scenario_40_a_new_leader_ends_the_change_that_it_finds() {
 }
 
 #[test]
-fn scenarios_41_45_who_was_removed_while_it_was_away_has_nothing_chosen_and_disturbs_nobody() {
+fn scenarios_41_45_a_member_removed_while_down_gets_nothing_chosen_and_causes_no_disruption() {
     let mut room = Room::of(3);
     room.elect_one(1);
     room.propose(1, &["a"]);
@@ -144,14 +144,14 @@ fn scenarios_41_45_who_was_removed_while_it_was_away_has_nothing_chosen_and_dist
     room.propose(leader, &["members 2,3 "]);
     room.run(ms(500));
     let period = room.status(leader).promised;
-    // It still takes itself for the leader of three.
+    // It still considers itself the leader of three.
     let late = room.propose_only(1, &["late"])[0];
     room.resume(1);
     room.run(ms(5_000));
     assert_eq!(room.outcome(1, late), None);
     room.restart(1);
     room.run(ms(5_000));
-    assert_eq!(room.status(leader).promised, period, "nobody had to begin another ballot");
+    assert_eq!(room.status(leader).promised, period, "no new ballot was needed");
     assert_eq!(room.state(leader), ["a", "members 2,3 "]);
 }
 
@@ -166,7 +166,7 @@ fn scenario_42_a_new_voter_counts_once_it_has_the_state() {
     room.hold_disk(4);
     room.propose(1, &["members 1,4 "]);
     room.run(ms(5_000));
-    assert_eq!(room.state(1).len(), 5, "it takes both to choose anything behind the change");
+    assert_eq!(room.state(1).len(), 5, "both are needed to choose a value after the change");
     room.release_disk(4);
     room.elect();
     room.run(ms(1_000));
@@ -174,7 +174,7 @@ fn scenario_42_a_new_voter_counts_once_it_has_the_state() {
     assert_eq!((room.state(1).len(), room.state(4).len()), (6, 6));
 }
 
-/// All connections break behind each step of a change in turn.
+/// All connections break after each step of a reconfiguration in turn.
 #[test]
 fn scenario_43_a_change_ends_wherever_the_connections_break() {
     for steps in 0..80 {
@@ -198,7 +198,7 @@ fn scenario_43_a_change_ends_wherever_the_connections_break() {
         });
         let leader = room.primary().expect("they serve");
         room.propose(leader, &["b"]);
-        assert_eq!(room.state(4), ["members 2,3,4 ", "b"], "behind {steps} steps");
+        assert_eq!(room.state(4), ["members 2,3,4 ", "b"], "after {steps} steps");
     }
 }
 
@@ -235,7 +235,7 @@ fn a_learner_follows_and_neither_votes_nor_leads() {
 }
 
 #[test]
-fn scenario_46_small_quorums_write_on_with_few_and_elect_with_many() {
+fn scenario_46_small_write_quorums_need_large_election_quorums() {
     let mut room = Room::empty(&[1, 2, 3, 4, 5, 6, 7], &[]);
     room.setup.accept = 3;
     (1..=7).for_each(|id| room.start(id));
@@ -275,7 +275,7 @@ fn the_size_of_quorums_changes_by_an_entry_of_the_order() {
 }
 
 #[test]
-fn scenario_40_what_was_voted_behind_a_change_waits_until_the_change_is_chosen_again() {
+fn scenario_40_votes_after_a_change_wait_until_the_change_is_chosen_again() {
     let mut room = alone();
     hand_over(&mut room, ballot(4, 2));
     let (own, first) = (ballot(5, 1), ballot(3, 2));
@@ -290,9 +290,9 @@ fn scenario_40_what_was_voted_behind_a_change_waits_until_the_change_is_chosen_a
     assert_eq!(proposed(&mut room, 2), [(3, behind[0].clone())]);
 }
 
-/// The new members are further than a leader can know that was elected by the old ones.
+/// The new members have chosen more than a leader elected by the old members can know.
 #[test]
-fn a_leader_of_the_old_members_gives_way_to_what_the_new_ones_have_chosen() {
+fn a_leader_of_the_old_members_yields_to_values_chosen_by_the_new_ones() {
     let mut room = alone();
     let (link, first) = (room.dial_as(2, 1), ballot(3, 2));
     let change = value(first, 1, "members 3 ");

@@ -46,8 +46,8 @@ fn failed_hand_overs_are_retried_less_and_less_often() {
     let began = room.now;
     while room.now.since(began) < ms(100_000) {
         let is_free = room.primary().is_none();
-        let hears = vec![NodeId(1)];
-        let reach = Reach { round: 0, chosen: 0, priority: 9, is_free, hears };
+        let receives_from = vec![NodeId(1)];
+        let reach = Reach { round: 0, chosen: 0, priority: 9, is_free, receives_from };
         room.say(2, link, &Message::Reach(reach));
         for message in room.asked_of(2, 1) {
             attempts.extend(matches!(message, Message::HandOver { .. }).then_some(room.now));
@@ -59,7 +59,7 @@ fn failed_hand_overs_are_retried_less_and_less_often() {
     assert_eq!(waits, [4, 8, 16, 32, 32]);
 }
 
-/// What an acceptor without votes of its own answers.
+/// The responses of an acceptor that has no votes.
 #[expect(clippy::wildcard_enum_match_arm, reason = "the other messages need no answer")]
 fn answers(message: &Message) -> Vec<Message> {
     match *message {

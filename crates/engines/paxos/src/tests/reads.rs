@@ -1,4 +1,4 @@
-//! Reads that must see what was chosen, or proposed.
+//! Reads that must see earlier chosen or proposed values.
 
 use super::room::{Room, ms};
 use super::{alone, ballot, hand_over, value};
@@ -25,7 +25,7 @@ fn reads_at_the_leader_a_follower_and_a_learner_see_what_was_chosen() {
 }
 
 #[test]
-fn scenario_33_a_new_leader_reads_behind_what_it_has_taken_over() {
+fn scenario_33_a_new_leader_reads_after_its_inherited_values() {
     let mut room = alone();
     hand_over(&mut room, ballot(4, 2));
     let (own, first) = (ballot(5, 1), ballot(3, 3));
@@ -44,7 +44,7 @@ fn scenario_33_a_new_leader_reads_behind_what_it_has_taken_over() {
 }
 
 #[test]
-fn scenario_34_a_leader_that_is_cut_off_or_stood_still_answers_no_read() {
+fn scenario_34_a_partitioned_or_paused_leader_answers_no_read() {
     for is_paused in [false, true] {
         let mut room = Room::of(3);
         room.elect_one(1);
@@ -65,7 +65,7 @@ fn scenario_34_a_leader_that_is_cut_off_or_stood_still_answers_no_read() {
     }
 }
 
-/// A value is chosen, and the leader has a lease for clocks that go a quarter faster.
+/// A value is chosen, and the leader's lease allows for 25 % clock drift.
 fn led_by_1_with_leases() -> Room {
     let mut room = Room::empty(&[1, 2, 3], &[]);
     room.setup.lease = Some(Lease { drift_percent: 25 });
@@ -83,19 +83,19 @@ fn scenario_35_a_lease_answers_without_a_round_until_it_is_over() {
     room.isolate(1);
     let read = room.read(1, ReadLevel::Linearizable);
     assert_eq!(room.read_at(1, read), Some(1), "at once");
-    // 1000 ms by clocks that go a quarter faster are 800 ms.
+    // With 25 % drift, a timeout of 1000 ms gives a lease of 800 ms.
     room.run(ms(810));
     assert!(room.now.since(began) < ms(1000) && room.status(1).role == Role::Leader);
     let read = room.read(1, ReadLevel::Linearizable);
-    assert_eq!(room.read_at(1, read), None, "it is over before anybody else can lead");
+    assert_eq!(room.read_at(1, read), None, "the lease expires before another member can lead");
 }
 
 #[test]
 #[should_panic(expected = "a read at 0x1, decided was 0x2")]
-fn scenario_35_a_lease_by_a_clock_that_is_beyond_the_bound_is_found_out() {
+fn scenario_35_clock_drift_beyond_the_bound_is_detected_as_a_stale_lease_read() {
     let mut room = led_by_1_with_leases();
-    // From here on the leader's clock stands still.
-    let stood_still = room.now;
+    // From here on the leader's clock is stopped.
+    let paused_at = room.now;
     room.isolate(1);
     room.pause(1);
     room.until("another leads", |room| room.primary().is_some_and(|leader| leader != 1));
@@ -103,29 +103,29 @@ fn scenario_35_a_lease_by_a_clock_that_is_beyond_the_bound_is_found_out() {
     room.propose(leader, &["b"]);
     assert_eq!(room.status(leader).chosen_at, Zxid(2));
     room.resume(1);
-    room.now = stood_still;
+    room.now = paused_at;
     room.read_only(1, ReadLevel::Linearizable);
 }
 
 #[test]
-fn scenario_36_with_leases_a_voter_holds_to_its_leader_across_a_restart() {
+fn scenario_36_a_voter_honours_the_lease_across_a_restart() {
     let mut room = led_by_1_with_leases();
     room.isolate(1);
     [2, 3].into_iter().for_each(|id| room.restart(id));
     room.run(ms(700));
-    assert_eq!(room.status(2).promised, room.status(1).promised, "nobody leads meanwhile");
+    assert_eq!(room.status(2).promised, room.status(1).promised, "no member leads meanwhile");
     let read = room.read(1, ReadLevel::Linearizable);
     assert_eq!(room.read_at(1, read), Some(1));
     room.until("then another one leads", |room| room.primary().is_some_and(|id| id != 1));
 }
 
 #[test]
-fn a_leader_that_told_another_one_to_lead_has_no_lease_any_more() {
+fn a_leader_that_sent_a_hand_over_has_no_lease() {
     let mut room = led_by_1_with_leases();
     room.pause(3);
     room.give(1, Input::TransferRequested { to: NodeId(3) });
     room.flow();
-    // The message is there, and can be read at any time.
+    // The message has been sent, and can be handled at any time.
     let read = room.read(1, ReadLevel::Linearizable);
     room.net.block(2, 1);
     assert_eq!(room.read_at(1, read), Some(1), "2 has answered a round");
@@ -134,7 +134,7 @@ fn a_leader_that_told_another_one_to_lead_has_no_lease_any_more() {
 }
 
 #[test]
-fn who_knows_no_leader_says_so() {
+fn a_member_without_a_leader_refuses_reads() {
     let mut room = Room::of(3);
     room.elect_one(1);
     [1, 2].into_iter().for_each(|id| room.crash(id));
@@ -157,7 +157,7 @@ fn a_proposed_read_waits_for_what_was_proposed_before_it() {
 }
 
 #[test]
-fn a_late_answer_of_an_earlier_leader_answers_nothing() {
+fn a_late_read_response_of_an_earlier_leader_is_ignored() {
     let mut room = alone();
     let follow = |room: &mut Room, round, id| {
         let (link, leader) = (room.dial_as(id, 1), ballot(round, id));

@@ -1,4 +1,4 @@
-//! Multi-Paxos in a room: what the crate `room` must know of it.
+//! Adapts Multi-Paxos to the cluster harness.
 
 mod check;
 mod transcript;
@@ -20,7 +20,7 @@ use std::time::Duration;
 
 pub(super) type Room = ::room::Room<Setup>;
 
-/// What all members are told at their start.
+/// The configuration that all members start with.
 #[derive(Clone, Debug)]
 pub(super) struct Setup {
     pub(super) initial: Configuration,
@@ -86,7 +86,7 @@ impl Protocol for Setup {
             recent_entries: *rng.pick(&[1, 4, 1000]),
             ..Limits::default()
         };
-        // All clocks in a room are one.
+        // All members of the harness share one clock.
         self.lease = rng.one_in(4).then_some(Lease { drift_percent: 10 });
         let voters = self.initial.voters().count() as u64;
         self.accept = if rng.one_in(3) { rng.between(1, voters) as u16 } else { 0 };
@@ -167,7 +167,7 @@ impl Protocol for Setup {
     }
 }
 
-/// What a disk holds, as a member finds it at its start.
+/// The durable state that a member recovers from this disk.
 pub(super) fn durable(disk: &Disk) -> Durable {
     Durable {
         round: disk.register(ROUND),
@@ -181,13 +181,13 @@ pub(super) fn durable(disk: &Disk) -> Durable {
     }
 }
 
-/// The ballot that a disk holds the promise of.
+/// The ballot whose promise is on this disk.
 fn promised(disk: &Disk) -> Ballot {
     let [round, node] = [ROUND, NODE].map(|name| disk.register(name).cast_unsigned());
     Ballot { round, node: NodeId(node) }
 }
 
-/// These voters and learners, at the addresses that the room knows.
+/// A configuration of these voters and learners, at the harness's addresses.
 pub(super) fn members(voters: &[u64], learners: &[u64]) -> Configuration {
     let member = |id: &u64| (NodeId(*id), [::room::address(*id)].into());
     Configuration::new(voters.iter().map(member), learners.iter().map(member)).expect("good")

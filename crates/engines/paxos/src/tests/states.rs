@@ -1,4 +1,4 @@
-//! States in place of logs.
+//! Snapshot transfer.
 
 use super::room::{Room, item, members, ms};
 use super::{accept, alone, ballot, no_op, value};
@@ -24,7 +24,7 @@ fn behind() -> Room {
 }
 
 #[test]
-fn scenario_26_who_is_too_far_behind_gets_the_state_and_then_the_tail() {
+fn scenario_26_a_lagging_member_gets_a_snapshot_and_then_the_tail() {
     let mut room = behind();
     room.start(3);
     room.run(ms(1_000));
@@ -35,14 +35,14 @@ fn scenario_26_who_is_too_far_behind_gets_the_state_and_then_the_tail() {
 }
 
 #[test]
-fn nothing_is_sent_or_delivered_while_the_state_is_on_its_way() {
+fn nothing_is_sent_or_delivered_during_a_snapshot_transfer() {
     let mut room = behind();
     room.start(3);
     room.hold_disk(3);
     room.run(ms(300));
     room.crash(2);
     room.run(ms(5_000));
-    assert_eq!(room.status(1).role, Role::Leader, "3 says that it is there");
+    assert_eq!(room.status(1).role, Role::Leader, "3 sends keepalives");
     let state = room.status(1).followers[&NodeId(3)].1;
     assert!(matches!(state, Replication::State(_)), "{state:?}");
     room.propose(1, &["z"]);
@@ -52,9 +52,9 @@ fn nothing_is_sent_or_delivered_while_the_state_is_on_its_way() {
     assert_eq!((room.state(1).len(), room.state(3).len()), (11, 11));
 }
 
-/// What is written for a state that is to come is cut off at each record in turn.
+/// Crashes after each record that is written for an incoming snapshot in turn.
 #[test]
-fn scenarios_27_68_a_crash_while_a_state_comes_leaves_the_old_log_or_the_new_state() {
+fn scenarios_27_68_a_crash_during_a_transfer_leaves_the_old_log_or_the_snapshot() {
     for kept in 0.. {
         let mut room = behind();
         room.start(3);
@@ -66,7 +66,7 @@ fn scenarios_27_68_a_crash_while_a_state_comes_leaves_the_old_log_or_the_new_sta
         room.run(ms(1_000));
         assert_eq!(room.state(3).len(), 10, "{kept} records were left");
         room.checkpoint(3);
-        room.checkpoint(3); // scenario 67: twice is once
+        room.checkpoint(3); // scenario 67: a checkpoint is idempotent
         room.restart(3);
         assert_eq!(room.state(3).len(), 10, "from its own state alone");
         room.propose(1, &["z"]);
@@ -91,7 +91,7 @@ fn items(count: i64) -> Vec<(Zxid, broadcast::Item)> {
 }
 
 #[test]
-fn scenario_28_a_state_takes_no_promise_back_and_leaves_the_votes_behind_it() {
+fn scenario_28_a_snapshot_keeps_the_promise_and_later_votes() {
     let mut room = alone();
     let (link, leader) = (room.dial_as(2, 1), ballot(3, 2));
     let tail = (1..=11).map(|at| value(leader, at, "x"));
@@ -110,12 +110,12 @@ fn scenario_28_a_state_takes_no_promise_back_and_leaves_the_votes_behind_it() {
 }
 
 #[test]
-fn a_state_that_is_not_needed_or_comes_too_late_ends_the_connection() {
+fn an_unneeded_or_late_snapshot_closes_the_connection() {
     let mut room = alone();
     let (link, leader) = (room.dial_as(2, 1), ballot(3, 2));
     room.say(2, link, &accept(2, leader, 1, vec![no_op(leader), value(leader, 1, "a")]));
     room.say(2, link, &state(leader, 2));
-    assert_eq!(room.heard(2, link), None, "it has all of that");
+    assert_eq!(room.heard(2, link), None, "it does not need the snapshot");
     let (other, link) = (room.dial_as(3, 1), room.dial_as(2, 1));
     room.say(3, other, &Message::Prepare { ballot: ballot(4, 3), founds: false, wanted: true });
     room.say(2, link, &state(leader, 9));
@@ -124,7 +124,7 @@ fn a_state_that_is_not_needed_or_comes_too_late_ends_the_connection() {
 }
 
 #[test]
-fn a_leader_that_begins_while_a_state_comes_is_told_when_that_is_over() {
+fn a_leader_elected_during_a_transfer_gets_the_position_afterwards() {
     for is_lost in [false, true] {
         let mut room = alone();
         let (link, first) = (room.dial_as(2, 1), ballot(3, 2));
@@ -132,7 +132,7 @@ fn a_leader_that_begins_while_a_state_comes_is_told_when_that_is_over() {
         let (other, second) = (room.dial_as(3, 1), ballot(4, 3));
         room.say(3, other, &Message::Lead { ballot: second, chosen: 12, round: 1, beat: false });
         let follows = |room: &mut Room| {
-            let heard = room.heard(3, other).expect("the connection is there");
+            let heard = room.heard(3, other).expect("the connection exists");
             heard.iter().find_map(|message| {
                 let Message::Follow { upto, .. } = message else { return None };
                 Some(*upto)
@@ -149,7 +149,7 @@ fn a_leader_that_begins_while_a_state_comes_is_told_when_that_is_over() {
 }
 
 #[test]
-fn a_leader_takes_no_state_that_it_had_asked_for_as_a_proposer() {
+fn a_leader_refuses_a_snapshot_that_it_requested_as_a_proposer() {
     let mut room = alone();
     super::hand_over(&mut room, ballot(4, 2));
     let own = ballot(5, 1);
@@ -158,27 +158,30 @@ fn a_leader_takes_no_state_that_it_had_asked_for_as_a_proposer() {
     let Message::State { begin, .. } = state(ballot(3, 2), 10) else { unreachable!() };
     room.answer_as(3, 1, &Message::LearnedState(begin));
     let told = room.told(1);
-    assert!(told.iter().any(|line| line.contains("nobody waits for the state at 10")), "{told:?}");
+    assert!(
+        told.iter().any(|line| line.contains("the snapshot at 10 is no longer expected")),
+        "{told:?}"
+    );
     room.answer_as(2, 1, &Message::Follow { ballot: own, upto: 0, votes: true });
     room.answer_as(2, 1, &Message::Accepted { ballot: own, upto: 1 });
     assert!(room.status(1).serving);
 }
 
-/// A state is written while more is applied, so it can hold some of what comes behind it.
+/// A snapshot is fuzzy: it may contain some of the values after its base.
 #[test]
-fn a_state_is_served_once_all_that_can_be_in_it_is_chosen() {
+fn a_snapshot_is_served_once_all_that_it_may_contain_is_chosen() {
     let mut room = alone();
     let (link, leader) = (room.dial_as(2, 1), ballot(3, 2));
     room.say(2, link, &state(leader, 10));
     room.say_state(2, link, items(11));
     let asked = |room: &mut Room| {
-        let heard = room.heard(2, link).expect("the connection is there");
+        let heard = room.heard(2, link).expect("the connection exists");
         heard.iter().find_map(|message| {
             let Message::Read(ReadIndex::Request { number, .. }) = message else { return None };
             Some(*number)
         })
     };
-    let number = asked(&mut room).expect("it asks what is chosen by now");
+    let number = asked(&mut room).expect("it requests the current chosen position");
     room.say(2, link, &Message::Read(ReadIndex::Response { number, at: None }));
     assert_eq!(asked(&mut room), None);
     let beat = Message::Lead { ballot: leader, chosen: 10, round: 1, beat: true };
@@ -186,7 +189,7 @@ fn a_state_is_served_once_all_that_can_be_in_it_is_chosen() {
     let number = asked(&mut room).expect("it asks again");
     room.say(2, link, &Message::Read(ReadIndex::Response { number, at: Some(Zxid(11)) }));
     room.say(2, link, &accept(11, leader, 11, vec![value(leader, 10, "x")]));
-    assert_eq!(room.members[&1].view, View::WithoutQuorum, "the state holds some of 11");
+    assert_eq!(room.members[&1].view, View::WithoutQuorum, "the snapshot may contain part of 11");
     room.say(2, link, &accept(12, leader, 12, vec![value(leader, 11, "x")]));
     assert_eq!(room.members[&1].view, View::Replica { primary: NodeId(2) });
 }
@@ -211,7 +214,7 @@ fn scenario_20_a_proposer_that_is_behind_learns_what_is_chosen_before_it_leads()
 }
 
 #[test]
-fn scenarios_29_67_the_log_on_the_disk_is_cut_behind_a_checkpoint_or_stays() {
+fn scenarios_29_67_the_log_on_disk_is_compacted_after_a_checkpoint_or_kept() {
     for kept in [0, 1] {
         let mut room = Room::empty(&[1], &[]);
         room.setup.limits.recent_entries = 10;
@@ -233,7 +236,7 @@ fn scenarios_29_67_the_log_on_the_disk_is_cut_behind_a_checkpoint_or_stays() {
 }
 
 #[test]
-fn one_state_is_enough_beside_writes() {
+fn one_snapshot_is_enough_under_write_load() {
     let mut room = Room::empty(&[1, 2, 3], &[]);
     (room.setup.limits.recent_entries, room.setup.limits.append_size_max) = (1, 100);
     ::room::scenarios::one_state_is_enough_beside_writes(room);

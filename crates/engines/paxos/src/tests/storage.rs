@@ -1,4 +1,4 @@
-//! What disks do: crashes at every record, damage, failures, slowness.
+//! Disk faults: crashes at every record, corruption, failures and slow writes.
 
 use super::room::{Room, durable, members, ms};
 use crate::status::Role;
@@ -19,8 +19,8 @@ fn a_whole_ensemble_that_is_restarted_has_all_that_was_acknowledged() {
     room.assert_all(&["a", "b", "c"]);
 }
 
-/// All lose their power at once, in the middle of an election and of a batch, and each keeps a part
-/// of what it was writing.
+/// All members lose power at once, during an election and during a batch, and each keeps part of
+/// its pending writes.
 #[test]
 fn scenarios_56_59_68_a_power_loss_at_every_record_loses_nothing_that_was_acknowledged() {
     for kept in 0..6_usize.pow(3) {
@@ -43,9 +43,9 @@ fn scenarios_56_59_68_a_power_loss_at_every_record_loses_nothing_that_was_acknow
     }
 }
 
-/// An acceptor may not say that it has no vote where it cannot read one. So it does not start.
+/// An acceptor must not report an unreadable vote as absent, so it refuses to start.
 #[test]
-fn scenario_57_a_damaged_vote_is_refused_with_its_reason_and_the_member_begins_anew() {
+fn scenario_57_a_corrupt_vote_is_refused_with_its_reason_and_the_member_starts_over() {
     let mut room = Room::of(3);
     room.elect_one(1);
     room.propose(1, &["a", "b"]);
@@ -72,7 +72,7 @@ fn scenario_57_a_damaged_vote_is_refused_with_its_reason_and_the_member_begins_a
 }
 
 #[test]
-fn scenario_58_who_cannot_write_takes_part_in_nothing_more() {
+fn scenario_58_a_member_stays_silent_after_a_disk_failure() {
     let mut room = Room::of(3);
     room.elect_one(1);
     room.give(1, Input::DiskFailed { at: Lsn(9) });
@@ -95,7 +95,7 @@ fn scenario_60_two_fast_disks_choose_without_that_of_the_leader() {
     room.hold_disk(1);
     room.propose(1, &["a"]);
     assert_eq!((room.state(2), room.state(3)), (vec!["a".to_owned()], vec!["a".to_owned()]));
-    assert!(room.state(1).is_empty(), "it applies what it could not forget");
+    assert!(room.state(1).is_empty(), "it applies only durable values");
     room.net.block(3, 1);
     room.propose(1, &["b"]);
     assert_eq!(room.state(2).len(), 1, "its own vote does not count yet");

@@ -11,15 +11,15 @@ fn prepare(round: u64, node: u64) -> Message {
     Message::Prepare { ballot: ballot(round, node), founds: false, wanted: true }
 }
 
-/// What member 1 answers, but for signs of life.
+/// The responses of member 1, without keepalives.
 fn answers(room: &mut Room, id: u64, link: LinkId) -> Vec<Message> {
-    let mut heard = room.heard(id, link).expect("the connection is there");
+    let mut heard = room.heard(id, link).expect("the connection exists");
     heard.retain(|message| !matches!(message, Message::Led { .. } | Message::Follow { .. }));
     heard
 }
 
 #[test]
-fn scenarios_3_5_a_promise_leaves_when_it_is_durable_and_outlives_a_crash() {
+fn scenarios_3_5_a_promise_is_sent_when_it_is_durable_and_survives_a_crash() {
     let mut room = alone();
     let link = room.dial_as(2, 1);
     room.hold_disk(1);
@@ -44,7 +44,7 @@ fn scenarios_3_5_a_promise_leaves_when_it_is_durable_and_outlives_a_crash() {
 }
 
 #[test]
-fn scenarios_4_7_a_vote_is_told_when_it_is_durable_and_only_in_the_promised_ballot() {
+fn scenarios_4_7_a_vote_is_sent_when_it_is_durable_and_only_in_the_promised_ballot() {
     let mut room = alone();
     let (link, first) = (room.dial_as(2, 1), ballot(3, 2));
     room.hold_disk(1);
@@ -60,9 +60,9 @@ fn scenarios_4_7_a_vote_is_told_when_it_is_durable_and_only_in_the_promised_ball
     assert_eq!(room.status(1).last_slot, 1);
 }
 
-/// Member 1 becomes the only one with it, so it must know that after a crash.
+/// The reconfiguration makes member 1 the only member, which it must still know after a crash.
 #[test]
-fn a_vote_behind_a_change_of_the_members_is_told_when_the_change_is_known_for_good() {
+fn a_vote_after_a_reconfiguration_is_sent_once_that_is_durable() {
     let mut room = alone();
     let (link, leader) = (room.dial_as(2, 1), ballot(3, 2));
     room.say(2, link, &Message::Lead { ballot: leader, chosen: 0, round: 1, beat: false });
@@ -79,7 +79,7 @@ fn a_vote_behind_a_change_of_the_members_is_told_when_the_change_is_known_for_go
 }
 
 #[test]
-fn scenario_30_reports_are_cut_into_frames_and_begin_anew_for_each_ballot() {
+fn scenario_30_reports_are_split_by_size_and_by_ballot() {
     let mut room = Room::empty(&[1, 2, 3], &[]);
     room.setup.limits.append_size_max = 1;
     [2, 3].into_iter().for_each(|id| room.play(id));
@@ -94,7 +94,7 @@ fn scenario_30_reports_are_cut_into_frames_and_begin_anew_for_each_ballot() {
         let is_report = |message: &&Message| matches!(message, Message::Report { .. });
         assert_eq!(heard.iter().filter(is_report).count(), 3, "{heard:?}");
         let promise = Message::Promise { ballot: ballot(round, id), chosen: 0 };
-        assert_eq!(heard.last(), Some(&promise), "the promise comes behind them");
+        assert_eq!(heard.last(), Some(&promise), "the promise follows the reports");
     }
 }
 
@@ -128,13 +128,13 @@ fn scenarios_21_64_an_older_vote_is_not_trusted_when_its_slot_is_chosen() {
 }
 
 #[test]
-fn scenarios_19_62_a_gap_ends_the_connection_and_nothing_behind_it_is_taken() {
+fn scenarios_19_62_a_gap_closes_the_connection_and_later_values_are_dropped() {
     let mut room = alone();
     let (link, leader) = (room.dial_as(2, 1), ballot(3, 2));
     room.say(2, link, &accept(0, leader, 2, vec![no_op(leader)]));
     assert_eq!(room.heard(2, link), None);
     assert_eq!(room.status(1).last_slot, 0);
-    assert!(room.told(1).iter().any(|line| line.contains("slots 2 to 2 do not go on from 0")));
+    assert!(room.told(1).iter().any(|line| line.contains("slots 2 to 2 do not follow slot 0")));
     let link = room.dial_as(2, 1);
     room.say(2, link, &accept(9, leader, 1, vec![no_op(leader)]));
     assert_eq!(room.status(1).chosen, 1, "as far as it knows the values");
@@ -154,14 +154,14 @@ fn scenario_65_a_follower_that_connects_again_keeps_what_it_has_of_the_same_ball
 }
 
 #[test]
-fn scenario_66_what_services_forward_waits_until_there_is_a_primary() {
+fn scenario_66_forwarded_requests_wait_until_there_is_a_primary() {
     let mut room = alone();
     hand_over(&mut room, ballot(4, 2));
     let own = ballot(5, 1);
     room.answer_as(2, 1, &Message::Promise { ballot: own, chosen: 0 });
     let letter = |ballot, text| Message::Forward { ballot, letter: super::item(text) };
     room.answer_as(2, 1, &letter(own, "early"));
-    assert!(room.members[&1].letters.is_empty(), "nobody may propose yet");
+    assert!(room.members[&1].letters.is_empty(), "no service may propose yet");
     room.answer_as(2, 1, &Message::Follow { ballot: own, upto: 0, votes: true });
     room.answer_as(2, 1, &Message::Accepted { ballot: own, upto: 1 });
     assert_eq!(room.members[&1].letters, ["early"]);
@@ -171,12 +171,12 @@ fn scenario_66_what_services_forward_waits_until_there_is_a_primary() {
 }
 
 #[test]
-fn scenario_63_what_was_lost_with_a_connection_is_asked_again() {
+fn scenario_63_messages_lost_with_a_connection_are_requested_again() {
     let mut room = Room::of(3);
     room.elect_one(1);
     room.crash(1);
     for _ in 0..4 {
-        // Everything that is on its way between 2 and 3 is lost: Prepare, Report, Promise.
+        // All messages in flight between 2 and 3 are lost: Prepare, Report and Promise.
         room.until("one prepares", |room| (2..=3).any(|id| room.status(id).role != Role::Follower));
         room.heal_anew();
     }
@@ -184,7 +184,7 @@ fn scenario_63_what_was_lost_with_a_connection_is_asked_again() {
 }
 
 #[test]
-fn who_founds_an_ensemble_of_its_own_gets_no_promise_from_others() {
+fn an_empty_outsider_gets_no_promise() {
     let mut room = alone();
     let link = room.dial_as(9, 1);
     let ask = |founds| Message::Prepare { ballot: ballot(3, 9), founds, wanted: false };
@@ -196,7 +196,7 @@ fn who_founds_an_ensemble_of_its_own_gets_no_promise_from_others() {
 }
 
 #[test]
-fn who_hears_its_leader_lets_nobody_else_lead_unless_the_leader_wants_it() {
+fn a_follower_with_a_live_leader_promises_only_on_a_hand_over() {
     let mut room = alone();
     let (link, other, leader) = (room.dial_as(2, 1), room.dial_as(3, 1), ballot(3, 2));
     room.say(2, link, &Message::Lead { ballot: leader, chosen: 0, round: 1, beat: true });
@@ -211,7 +211,7 @@ fn who_hears_its_leader_lets_nobody_else_lead_unless_the_leader_wants_it() {
 }
 
 #[test]
-fn scenario_14_who_lost_its_disk_promises_nothing_and_says_that_it_does_not_vote() {
+fn scenario_14_a_lost_member_promises_nothing_and_reports_that_it_does_not_vote() {
     let mut room = alone();
     room.lose_disk(1);
     room.start(1);

@@ -1,21 +1,20 @@
-//! The messages between members: who sends each of them, when, and what the receiver does with it.
+//! The messages between members: sender, moment and effect of each.
 //!
-//! Every member dials every other one, so a pair has two connections. A candidate or leader speaks
-//! on the connection that it has dialled itself, and the other side answers on the same one:
+//! Every member dials every other one, so a pair has two connections. A candidate or leader sends
+//! on the connection that it dialled, and the peer responds on the same one:
 //!
 //! ```text
 //! leader 3                                      follower 1
-//!    | -- Append: entries 8, 9 behind 7 -----------> |  writes them to its disk
+//!    | -- Append: entries 8, 9 after 7 ------------> |  writes them to its disk
 //!    | <----------- AppendResponse: all up to 9 ---- |  once they are durable
 //!    |    9 is durable at a quorum: committed        |
 //!    | -- Commit: 9 -------------------------------> |  delivers 8 and 9 to its service
 //! ```
 //!
-//! Most messages carry the sender's term, and the rule of terms goes first (dissertation, section
-//! 3.3): a later term turns the receiver into a follower in that term; what comes from an earlier
-//! term is ignored, but a leader of an earlier term is told the current one, so that it steps down.
-//! Votes have rules of their own, so that a candidate cannot disturb members that hear their
-//! leader.
+//! Most messages carry the sender's term, which is checked first (dissertation, section 3.3). A
+//! later term makes the receiver a follower in that term. A message of an earlier term is ignored,
+//! but a stale leader is sent the current term so that it steps down. Votes have their own rules,
+//! so that a candidate cannot disrupt members that are in contact with their leader.
 
 use crate::log::Entry;
 use base::{NodeId, Zxid};
@@ -28,74 +27,75 @@ pub(crate) enum Message {
     /// The first message on a connection: `Hello` from the dialler, which names the member that it
     /// expects, then `Welcome` from that member. After that both sides may send other messages.
     Greeting(Greeting, Option<NodeId>),
-    /// From a candidate to every voter, when it begins to stand for election.
+    /// From a candidate to every voter, at the start of a campaign.
     ///
-    /// `last_index` and `last_term` are the end of its log: a voter refuses a candidate whose log
-    /// is older than its own, so a leader has all that was ever committed. With `pre` it is
-    /// PreVote: `term` is the one that the candidate *would* begin, and neither side changes its
-    /// own; a member that was cut off can so ask without disturbing the others. With `transfer` the
-    /// leader itself wants this election, and voters take part although they still hear that
-    /// leader. In any other election they then refuse a PreVote and ignore a real vote, if
-    /// CheckQuorum is on.
+    /// `last_index` and `last_term` describe the end of the candidate's log. A voter refuses a
+    /// candidate whose log is less up to date than its own, so a leader has every committed entry.
+    ///
+    /// With `pre` this is a PreVote: `term` is the term that the candidate *would* start, and
+    /// neither side changes its own, so a partitioned member can ask without disruption. With
+    /// `transfer` the leader requested the election, and voters take part although that leader is
+    /// alive. Otherwise, with CheckQuorum, voters in contact with a leader refuse a PreVote and
+    /// ignore a real vote.
     Vote { term: u64, last_index: u64, last_term: u64, pre: bool, transfer: bool },
-    /// The voter's answer, sent only after its term and its vote are durable: a voter that forgot
-    /// them in a crash could vote twice in a term, and so elect two leaders.
+    /// The voter's response, sent only after its term and vote are durable. A voter that forgot
+    /// them in a crash could vote twice in a term and elect two leaders.
     ///
-    /// A granted PreVote names the term that was asked for, everything else the voter's own. A
+    /// A granted PreVote carries the requested term, and any other response the voter's own. A
     /// quorum of grants makes a pre-candidate a candidate, and a candidate the leader.
     VoteResponse { term: u64, pre: bool, granted: bool },
-    /// From the leader to a follower: the entries behind `prev_index`, and how far the leader has
-    /// committed. Sent as soon as there are entries and the window of [`crate::Limits`] has room;
-    /// the leader's own disk works at the same time.
+    /// From the leader to a follower: the entries after `prev_index`, and the commit index. It is
+    /// sent as soon as there are entries and the window of [`crate::Limits`] has room, in parallel
+    /// with the leader's own disk write.
     ///
-    /// If the follower has an entry `prev_index` of the term `prev_term`, both logs are equal up to
-    /// there (log matching, dissertation, section 3.5). It then replaces what differs behind that,
-    /// and answers when all is durable. If not, it answers at once with a hint. Without entries the
-    /// message only asks whether `prev_index` fits: so a probe is repeated.
+    /// If the follower has an entry of `prev_term` at `prev_index`, the logs match up to there (log
+    /// matching, dissertation, section 3.5). The follower then replaces conflicting later entries,
+    /// and responds when all are durable. Otherwise it responds immediately with a hint. A repeated
+    /// probe has no entries and only tests `prev_index`.
     Append { term: u64, prev_index: u64, prev_term: u64, commit: u64, entries: Vec<Entry> },
-    /// The follower's answer to `Append`, and its report when a state has been installed.
+    /// The follower's response to `Append`, also sent after it has installed a snapshot.
     ///
-    /// Without a hint: its log is the leader's up to `index`, and durable. The leader counts it for
-    /// the quorum, and its window moves on. With a hint `(i, t)`: it has no entry `index` of the
-    /// term that was named, but one at `i` of term `t`, the last one that can be in both logs. The
-    /// leader goes on from there, and so skips a whole term of wrong entries in one step:
+    /// Without a hint, its log matches the leader's and is durable up to `index`. The leader counts
+    /// that towards the quorum and advances the window. A hint `(i, t)` rejects the `Append` at
+    /// `index`: the follower's entry at `i`, of term `t`, is the last one that can be in both logs.
+    /// The leader continues from there, and so skips a whole term of conflicting entries in one
+    /// step:
     ///
     /// ```text
     /// index          1  2  3  4  5  6
-    /// leader's terms 1  1  1  4  4  4    Append behind 6, which is of term 4
+    /// leader's terms 1  1  1  4  4  4    Append after 6, which is of term 4
     /// follower's     1  1  2  2  2  2    hint (6, 2): the leader has nothing of term 2 or 3,
     ///                                    so it looks at its last entry of term 1 and sends from 4
     /// ```
-    /// The next answer is the hint (2, 1), and the third `Append` fits.
+    /// The next response is the hint (2, 1), and the third `Append` matches.
     ///
-    /// A hint of (0, 0) with a later term answers a leader whose term is over: it steps down.
+    /// A hint of (0, 0) with a later term makes a stale leader step down.
     AppendResponse { term: u64, index: u64, hint: Option<(u64, u64)> },
-    /// From the leader to all members: with `beat` once in [`crate::Limits::heartbeat`], without it
-    /// when a linearizable read has to know that nobody else leads.
+    /// From the leader to all members: with `beat` every [`crate::Limits::heartbeat`], and without
+    /// it when a linearizable read needs the leadership confirmed.
     ///
-    /// The follower waits for a leader anew, commits up to `commit` as far as it knows that its log
-    /// is the leader's, and answers. On a `beat` it also asks its service for a `Touch`.
+    /// The follower resets its election timer, commits up to `commit` as far as its log is known to
+    /// match, and responds. On a `beat` it also asks its service for a `Touch`.
     Heartbeat { term: u64, commit: u64, round: u64, beat: bool },
-    /// The follower's answer, which repeats `round`.
+    /// The follower's response, which echoes `round`.
     ///
-    /// A quorum of answers confirms all reads that were asked before the round began, and renews
-    /// the lease if there is one. A leader that hears nothing from a quorum for an election timeout
-    /// steps down. A follower that is receiving a state sends this message unasked, with round 0,
-    /// to say that it is alive.
+    /// A quorum of responses confirms all reads that arrived before the round began, and renews the
+    /// lease if there is one. A leader without responses from a quorum for an election timeout
+    /// steps down. A follower that is receiving a snapshot sends this message with round 0 as a
+    /// keepalive.
     HeartbeatResponse { term: u64, round: u64 },
-    /// From the leader to a follower that has an entry and was not told that it is committed, if no
-    /// `Append` is due that says so. The follower delivers everything up to `commit` to its
-    /// service.
+    /// From the leader to a follower that holds a newly committed entry, if no `Append` is due to
+    /// carry the commit index. The follower delivers everything up to `commit`.
     ///
-    /// It is also the last message to a member that was removed: it learns that its removal counts.
+    /// It is also the last message to a removed member, which learns that its removal is committed.
     Commit { term: u64, commit: u64 },
-    /// From the leader to a follower whose next entry is compacted away. Behind this message the
-    /// connection carries the state itself, in the host's format, and then messages again.
+    /// From the leader to a follower whose next entry is compacted away. After this message the
+    /// connection carries the snapshot in the host's format, and then messages again.
     ///
-    /// The state holds the log up to `index`, which is of the term `index_term`; `at` is the last
-    /// zxid in it, and `configuration` the members at that entry. The follower notes in its journal
-    /// where its log will begin, has its host install the state, and answers with `AppendResponse`.
-    /// It closes the connection if it has all of that already.
+    /// The snapshot covers the log up to `index`, whose term is `index_term`. `at` is its last
+    /// zxid, and `configuration` the members at that entry. The follower records the new log base,
+    /// has its host install the snapshot, and responds with `AppendResponse`. If it does not need
+    /// the snapshot, it closes the connection.
     Snapshot {
         term: u64,
         history: u64,
@@ -111,25 +111,25 @@ pub(crate) enum Message {
     TimeoutNow { term: u64 },
     /// A follower asks its leader when a read may run, or the leader responds.
     Read(ReadIndex),
-    /// From a replica's service to the primary's, through follower and leader: a client's write,
-    /// for example. The engine does not look into `letter`. A leader that is not primary yet keeps
-    /// it until it is; one that is handing over its leadership drops it, and the sender learns of
-    /// that by the new term or a lost connection.
+    /// From a replica's service to the primary's, for example a client's write. `letter` is opaque
+    /// to the engine. A leader holds the message until its service is primary. During a leadership
+    /// transfer the leader drops it, and the sender detects that by the new term or a lost
+    /// connection.
     Forward { term: u64, letter: Bytes },
-    /// From the primary's service to a replica's, mostly in answer to `Forward`.
+    /// From the primary's service to a replica's, usually in response to `Forward`.
     ///
-    /// `behind` is the primary's commit index when it was written. The follower hands `letter` over
-    /// only when it has delivered that much, so its service never reads an answer before the
-    /// changes that the answer rests on.
+    /// `behind` is the primary's commit index at the time of sending. The follower hands over
+    /// `letter` only after delivering that index, so its service never sees an answer before the
+    /// changes that the answer depends on.
     Answer { term: u64, behind: u64, letter: Bytes },
-    /// From a replica's service to the primary's, in answer to a `Heartbeat` with `beat`: what it
-    /// has heard since, such as the sessions whose clients are alive.
+    /// From a replica's service to the primary's, in response to a `Heartbeat` with `beat`: recent
+    /// activity, such as the sessions whose clients are alive.
     Touch { term: u64, letter: Bytes },
 }
 
 impl Message {
-    /// The sender's term, for the rule of terms; `None` for greetings and reads, which hold on
-    /// their connection whatever the term.
+    /// The sender's term; `None` for greetings and reads, which are valid on their connection in
+    /// any term.
     pub(crate) fn term(&self) -> Option<u64> {
         match self {
             Message::Vote { term, .. }
@@ -160,8 +160,8 @@ impl Message {
         )
     }
 
-    /// Whether the member that dialled the connection sends it. From the other side it is a breach
-    /// of the protocol, and ends the connection.
+    /// Whether the dialling side sends this message. From the other side it is a protocol
+    /// violation, which closes the connection.
     pub(crate) fn comes_from_dialler(&self) -> bool {
         match self {
             Message::Greeting(_, Some(_))

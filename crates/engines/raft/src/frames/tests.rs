@@ -1,4 +1,4 @@
-//! Codecs: round trips, cut frames, flipped bits.
+//! Codec tests: round trips, truncated frames and flipped bits.
 
 use super::Message;
 use crate::log::{Entry, Payload};
@@ -54,7 +54,7 @@ fn all() -> Vec<Message> {
 }
 
 #[test]
-fn every_message_comes_out_as_it_went_in() {
+fn every_message_round_trips() {
     for message in all() {
         let bytes = message.to_frame();
         assert_eq!(frame_len(&bytes, 1000), Ok(Some(bytes.len())));
@@ -72,7 +72,7 @@ fn a_flipped_bit_is_found_and_nothing_panics() {
             wrong[bit / 8] ^= 1 << (bit % 8);
             assert!(Message::decode(&wrong.into()).is_err(), "{message:?}, bit {bit}");
         }
-        // The checksum matches, and yet it makes no sense.
+        // A corrupt body with a valid checksum.
         for _ in 0..200 {
             let mut body = bytes[super::HEADER..].to_vec();
             let at = rng.below(body.len() as u64) as usize;
@@ -86,7 +86,7 @@ fn a_flipped_bit_is_found_and_nothing_panics() {
 }
 
 #[test]
-fn lengths_are_bounded_before_anything_is_kept() {
+fn lengths_are_checked_before_buffering() {
     assert_eq!(frame_len(&[1, 0, 0], 10), Ok(None));
     assert!(frame_len(&[11, 0, 0, 0], 10).is_err());
     assert!(frame_len(&[0, 0, 0, 0], 10).is_err());

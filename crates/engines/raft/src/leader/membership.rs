@@ -1,9 +1,10 @@
-//! How a leader brings a change of the members to its end.
+//! Reconfiguration on the leader, by joint consensus.
 //!
-//! 1. An item that names other voters brings a joint configuration as soon as it is in the log.
-//! 2. When that item is committed, the leader appends the configuration that ends the joint one.
-//! 3. When that is committed, removed members get a last `Commit`, and their connections end. A
-//!    leader that is no voter any more tells the best voter to stand for election, and steps down.
+//! 1. An item that changes the voters starts a joint configuration as soon as it is in the log.
+//! 2. When that item is committed, the leader appends the final configuration.
+//! 3. When that is committed, removed members get a last `Commit` and are disconnected. A leader
+//!    that is no longer a voter asks the most up-to-date voter to stand for election, and steps
+//!    down.
 //!
 //! Source: dissertation, section 4.3.
 
@@ -18,7 +19,7 @@ use broadcast::Output;
 use std::sync::Arc;
 
 impl Raft {
-    /// Takes the next step of a change that is under way.
+    /// Takes the next step of a reconfiguration in progress.
     pub(super) fn settle_membership(&mut self, now: Time, out: &mut Vec<Output>) {
         let Role::Leader(leader) = &mut self.role else { return };
         let core = &mut self.core;
@@ -32,7 +33,7 @@ impl Raft {
         leader.follow_members(core, now, out);
     }
 
-    /// Begins a change towards the members in the files, if one is due.
+    /// Starts a reconfiguration towards the members in the configuration files, if one is due.
     pub(super) fn follow_files(&mut self, out: &mut Vec<Output>) {
         let (true, Role::Leader(leader)) = (self.may_reconfigure(), &self.role) else { return };
         let (members, core) = (self.core.configuration(), &mut self.core);
@@ -94,7 +95,7 @@ impl Leader {
         }
     }
 
-    /// Tells a removed member how far the log is committed, so that it learns of its removal.
+    /// Sends a removed member the commit index, so that it learns of its removal.
     fn part(&mut self, core: &mut Core, node: NodeId, out: &mut Vec<Output>) {
         let Some(progress) = self.peers.remove(&node) else { return };
         if let Some(link) = core.links.to(node) {

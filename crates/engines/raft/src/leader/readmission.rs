@@ -1,11 +1,12 @@
-//! How a leader gives a member that has lost its disk its vote back.
+//! Readmission: how a leader restores the vote of a member that has lost its disk.
 //!
-//! 1. The member says that it is lost. It follows, but counts for no commit and no read.
+//! 1. The member reports that it is lost. It follows, but does not count for commits or reads.
 //! 2. The leader appends a no-op, which is therefore newer than the loss.
-//! 3. When the others have committed that, and the member has it too, the leader readmits it.
+//! 3. When the other members have committed the no-op and the member has it too, the leader
+//!    readmits the member.
 //!
-//! The member then holds every committed entry. A vote that it gave before the loss can no longer
-//! win an election: that candidate lacks the no-op, and every quorum has a voter with it.
+//! The member then holds every committed entry. A vote that it cast before the loss can no longer
+//! win an election: that candidate lacks the no-op, and every quorum has a voter that holds it.
 
 use super::Leader;
 use crate::core::Core;
@@ -15,7 +16,7 @@ use broadcast::Output;
 use replication::Note;
 
 impl Leader {
-    /// Notes what the connected members say of their votes.
+    /// Records which connected members report that they may vote.
     pub(super) fn review_votes(&mut self, core: &Core) {
         for (node, progress) in &mut self.peers {
             if let Some(link) = core.links.to(*node) {

@@ -1,4 +1,4 @@
-//! When a read may run: how a leader's heartbeats confirm it ([`replication::Reads`]).
+//! Confirms reads by heartbeat rounds ([`replication::Reads`]).
 
 use super::Leader;
 use crate::core::Core;
@@ -9,26 +9,26 @@ use broadcast::{Output, ReadLevel};
 use replication::{Reader, Standing};
 
 impl Raft {
-    /// Answers when a read may run, now or later; a follower asks its leader.
+    /// Handles a read: a leader confirms it, and a follower forwards it to its leader.
     pub(crate) fn read(
         &mut self,
-        asker: Reader,
+        reader: Reader,
         level: ReadLevel,
         now: Time,
         out: &mut Vec<Output>,
     ) {
         let core = &mut self.core;
         let Role::Leader(leader) = &mut self.role else {
-            let read = (asker, level);
+            let read = (reader, level);
             return core.service.forward_read::<Message>(read, &mut core.links, core.hard, out);
         };
         match level {
             ReadLevel::Proposed => {
                 let index = core.log.last_index();
-                leader.reads.ask_behind(asker, index.max(leader.first));
+                leader.reads.ask_behind(reader, index.max(leader.first));
             }
             ReadLevel::Linearizable => {
-                leader.reads.ask(asker, &leader.standing(core), now);
+                leader.reads.ask(reader, &leader.standing(core), now);
                 leader.reads.respond::<Message>(&mut core.links, out);
             }
         }
@@ -42,7 +42,7 @@ impl Leader {
         Standing { committed, at, first: self.first, lease }
     }
 
-    /// Answers the reads that may run by now, and begins a round if others wait for one.
+    /// Responds to confirmed reads, and starts a round if other reads wait for one.
     pub(super) fn settle_reads(&mut self, core: &mut Core, now: Time, out: &mut Vec<Output>) {
         if self.reads.is_empty() {
             return;
@@ -58,7 +58,7 @@ impl Leader {
 
     fn answer_rounds(&mut self, core: &Core) {
         if self.reads.is_idle() {
-            return; // nobody asked
+            return; // no round is outstanding
         }
         let answered = self.reached(core, self.reads.round(), |progress| progress.round);
         self.reads.answered(answered);

@@ -1,6 +1,6 @@
-//! What a leader sends to its followers: entries, commit indexes, states, heartbeats.
+//! Sends entries, commit indexes, snapshots and heartbeats to the followers.
 //!
-//! How much each may be sent, and from where, is the business of its [`Progress`].
+//! Each follower's [`Progress`] determines the next index and how much may be sent.
 
 use super::Leader;
 use crate::core::Core;
@@ -22,7 +22,7 @@ struct Shared {
 }
 
 impl Leader {
-    /// Sends every follower what its window has room for.
+    /// Sends every follower as much as its window allows.
     pub(super) fn replicate(&mut self, core: &mut Core, out: &mut Vec<Output>) {
         let mut shared = None;
         for (node, progress) in &mut self.peers {
@@ -32,7 +32,7 @@ impl Leader {
         }
     }
 
-    /// Sends a heartbeat to every member: their answers say that this one still leads.
+    /// Sends a heartbeat to every member. The responses confirm the leadership.
     pub(super) fn begin_round(
         &mut self,
         core: &mut Core,
@@ -44,9 +44,9 @@ impl Leader {
         let committed = core.log.committed();
         for (node, progress) in &mut self.peers {
             let Some(link) = core.links.to(*node) else { continue };
-            // The follower commits only what it shares with this log for certain, so it must be
-            // told the rest again.
-            progress.told = progress.told.max(committed.min(progress.matched));
+            // The follower commits only entries that are known to match, so the rest of the commit
+            // index must be sent again later.
+            progress.commit_sent = progress.commit_sent.max(committed.min(progress.matched));
             let message = Message::Heartbeat { term: core.term, commit: committed, round, beat };
             core.links.send(link, &message, Lsn::ZERO, out);
         }
@@ -59,11 +59,11 @@ fn may_append(core: &Core, progress: &Progress) -> bool {
     progress.may_append(core.log.last_index(), window)
 }
 
-/// The commit index that a follower must still be told, if it has the entries up to there, or they
-/// are on their way.
+/// The commit index that is still to be sent to a follower, limited to the entries that it has or
+/// that are in flight.
 fn commit_due(core: &Core, progress: &Progress) -> Option<u64> {
     let upto = core.log.committed().min(progress.next - 1);
-    (progress.state == Replication::Replicate && progress.told < upto).then_some(upto)
+    (progress.state == Replication::Replicate && progress.commit_sent < upto).then_some(upto)
 }
 
 fn replicate_to(
@@ -91,18 +91,18 @@ fn replicate_to(
         let again = shared.take().filter(|shared| shared.prev == prev);
         let append = again.unwrap_or_else(|| encode(core, prev, prev_term));
         progress.sent(append.last, append.size);
-        progress.told = progress.told.max(committed.min(append.last));
+        progress.commit_sent = progress.commit_sent.max(committed.min(append.last));
         core.links.send_frame(link, append.frame.clone(), Lsn::ZERO, out);
         *shared = Some(append);
     }
     if let Some(commit) = commit_due(core, progress) {
-        progress.told = commit;
+        progress.commit_sent = commit;
         let message = Message::Commit { term: core.term, commit };
         core.links.send(link, &message, Lsn::ZERO, out);
     }
 }
 
-/// Sends a follower the state, since the entries that it needs are compacted away.
+/// Sends a snapshot to a follower whose next entries are compacted away.
 fn send_snapshot(
     core: &mut Core,
     node: NodeId,
@@ -120,9 +120,9 @@ fn send_snapshot(
     emit(Event::LearnerSynced { learner, method, from: base::Zxid::ZERO, upto }, out);
 }
 
-/// Notes in the trace how a follower is brought up to date, and when it is. `before` is how it was
-/// served until now.
-pub(super) fn tell_of(
+/// Reports in the trace how a follower is synchronized and when it has caught up. `before` is its
+/// previous replication state.
+pub(super) fn report_sync(
     learner: NodeId,
     progress: &mut Progress,
     before: Replication,
@@ -131,7 +131,7 @@ pub(super) fn tell_of(
 ) {
     if progress.state == Replication::Replicate && before != Replication::Replicate {
         progress.joins(log.last_index());
-        if !progress.takes_state {
+        if !progress.is_restoring {
             let (from, upto) = (log.at(progress.matched), log.last_at());
             let method = SyncMethod::Diff;
             emit(Event::LearnerSynced { learner, method, from, upto }, out);
@@ -142,7 +142,7 @@ pub(super) fn tell_of(
     }
 }
 
-/// Encodes an `Append` behind `prev` with as many entries as fit, but one at least.
+/// Encodes an `Append` with as many entries after `prev` as fit, but at least one.
 fn encode(core: &Core, prev: u64, prev_term: u64) -> Shared {
     let mut size = 0;
     let max = core.config.limits.append_size_max;

@@ -1,9 +1,9 @@
-//! Leadership transfer: the leader hands over to a voter that its service names.
+//! Leadership transfer to a voter that the service names.
 //!
-//! 1. The service is no longer primary, so nothing new is proposed.
-//! 2. When the target has the whole log, it gets `TimeoutNow`, and stands for election at once.
-//! 3. Its new term ends this leadership. If that does not happen within an election timeout, this
-//!    leader goes on, without leases: `TimeoutNow` may still arrive.
+//! 1. The service stops being primary, so nothing new is proposed.
+//! 2. When the target has the whole log, it gets `TimeoutNow` and stands for election immediately.
+//! 3. Its new term ends this leadership. If that does not happen within an election timeout, the
+//!    leader resumes without leases, because `TimeoutNow` may still arrive.
 //!
 //! Source: dissertation, section 3.10.
 
@@ -15,8 +15,7 @@ use base::{Lsn, NodeId, Time};
 use broadcast::Output;
 
 impl Raft {
-    /// Begins to hand over to `to`, as the service asks. Does nothing if that member does not vote
-    /// or is this one.
+    /// Starts a transfer to `to`. Does nothing if the target is this member or not a voter.
     pub(crate) fn transfer(&mut self, to: NodeId, now: Time, out: &mut Vec<Output>) {
         let Role::Leader(leader) = &mut self.role else { return };
         let core = &mut self.core;
@@ -38,17 +37,17 @@ impl Raft {
         }
     }
 
-    /// Closes the connections to all members after a transfer has failed. Messages that their
-    /// services sent meanwhile were dropped, and by the loss of the connection they learn that.
-    pub(super) fn part_if_must(&mut self, now: Time, out: &mut Vec<Output>) {
+    /// Closes the connections to all members after a failed transfer. Requests that their services
+    /// forwarded in the meantime were dropped, and the lost connection makes them detect that.
+    pub(super) fn disconnect_after_failed_transfer(&mut self, now: Time, out: &mut Vec<Output>) {
         let Role::Leader(leader) = &mut self.role else { return };
-        if !std::mem::take(&mut leader.must_part) {
+        if !std::mem::take(&mut leader.must_disconnect) {
             return;
         }
         let nodes: Vec<NodeId> = leader.peers.keys().copied().collect();
         for node in nodes {
             if let Some(link) = self.core.links.to(node) {
-                self.refuse(link, "leadership was not handed over".to_owned(), now, out);
+                self.refuse(link, "the leadership transfer failed".to_owned(), now, out);
             }
         }
     }
@@ -57,7 +56,7 @@ impl Raft {
 impl Leader {
     pub(super) fn end_transfer(&mut self, core: &mut Core) {
         self.transfer.cancel();
-        self.must_part = true;
+        self.must_disconnect = true;
         core.timers.clear(Timer::Transfer);
     }
 
@@ -65,7 +64,7 @@ impl Leader {
         let Some(to) = self.transfer.pending() else { return };
         let Some(link) = core.links.to(to) else { return };
         if self.peers.get(&to).is_some_and(|progress| progress.matched == core.log.last_index()) {
-            self.transfer.let_go(to);
+            self.transfer.release(to);
             let message = Message::TimeoutNow { term: core.term };
             core.links.send(link, &message, Lsn::ZERO, out);
         }

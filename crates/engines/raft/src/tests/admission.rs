@@ -25,7 +25,7 @@ pub(super) fn founded(voters: &[u64]) -> Room {
     room
 }
 
-/// Empties a data directory, so that nothing tells the member of its past.
+/// Empties a data directory, so that the member has no record of its past.
 fn wipe(room: &mut Room, id: u64) {
     room.lose_disk(id);
     room.disks.insert(id, Disk::default());
@@ -80,7 +80,7 @@ fn founders_that_saw_different_quorums_elect_a_leader() {
     [(1, 2), (3, 4), (2, 4)].into_iter().for_each(|(one, other)| room.cut(one, other));
     (1..=4).for_each(|id| room.start(id));
     room.run(ms(500));
-    // Member 1 founds with 3 and 4, and member 3 with 1 and 2, but no message of theirs arrives.
+    // Member 1 founds with 3 and 4, and member 3 with 1 and 2, but none of their messages arrive.
     (1..=4).for_each(|id| room.isolate(id));
     room.run(ms(3_000));
     [2, 4].into_iter().for_each(|id| room.restart(id));

@@ -1,4 +1,4 @@
-//! Strangers, and members that say what cannot be: each ends its own connection, with one reason.
+//! Unknown peers and protocol violations: each closes only its own connection, with one reason.
 
 use super::room::{CLUSTER, Room, item};
 use crate::frames::{Message, VERSION};
@@ -31,7 +31,7 @@ fn is_refused(room: &mut Room, link: LinkId, with: &str) {
 }
 
 #[test]
-fn strangers_are_refused() {
+fn incompatible_peers_are_refused() {
     let hello = |version, cluster, from, to| {
         let (history, from, to) = (0, NodeId(from), NodeId(to));
         Message::Greeting(Greeting { version, cluster, history, from }, Some(to))
@@ -41,7 +41,7 @@ fn strangers_are_refused() {
         (hello(VERSION + 1, CLUSTER, 2, 1), "version 2"),
         (hello(VERSION, CLUSTER, 2, 3), "looks for 3"),
         (hello(VERSION, CLUSTER, 1, 1), "member 1 looks for 1"),
-        (Message::TimeoutNow { term: 9 }, "does not greet"),
+        (Message::TimeoutNow { term: 9 }, "did not send a greeting"),
     ];
     for (message, reason) in told {
         let mut room = member();
@@ -58,7 +58,7 @@ fn bytes_that_cannot_be_read_close_one_connection_only() {
     wrong[9] ^= 1;
     for (bytes, reason) in [
         (wrong, "checksum"),
-        (b"GET / HTTP/1.1\r\n\r\n".to_vec(), "longer than any"),
+        (b"GET / HTTP/1.1\r\n\r\n".to_vec(), "exceeds the size limit"),
         (vec![0; 20], "empty"),
     ] {
         let mut room = member();
@@ -72,15 +72,15 @@ fn bytes_that_cannot_be_read_close_one_connection_only() {
 }
 
 #[test]
-fn who_says_nothing_is_closed_after_a_while() {
+fn a_silent_connection_times_out() {
     let mut room = member();
     let link = room.dial_silently(2, 1);
     room.run(super::room::ms(6_000));
-    is_refused(&mut room, link, "did not say whose");
+    is_refused(&mut room, link, "handshake timed out");
 }
 
 #[test]
-fn what_a_leader_cannot_say_is_refused() {
+fn invalid_leader_messages_are_refused() {
     let append = |term, entries| {
         let (prev_index, prev_term, commit) = (0, 0, 0);
         Message::Append { term, prev_index, prev_term, commit, entries }
@@ -88,15 +88,15 @@ fn what_a_leader_cannot_say_is_refused() {
     let entry = |term, at| Entry::new(term, Zxid(at), Payload::Item(item("x")));
     let noop = |term, at| Entry::new(term, Zxid(at), Payload::NoOp);
     for entries in [
-        vec![entry(3, 1)],              // of a term that is yet to come
-        vec![entry(2, 1), entry(1, 2)], // terms go back
-        vec![entry(2, 1), entry(2, 1)], // a place twice
-        vec![entry(2, 1), noop(2, 2)],  // an empty entry takes no place
+        vec![entry(3, 1)],              // a future term
+        vec![entry(2, 1), entry(1, 2)], // a decreasing term
+        vec![entry(2, 1), entry(2, 1)], // a repeated zxid
+        vec![entry(2, 1), noop(2, 2)],  // a no-op must not advance the zxid
     ] {
         let mut room = member();
         let link = room.dial_as(2, 1);
         room.say(2, link, &append(2, entries));
-        is_refused(&mut room, link, "cannot be behind");
+        is_refused(&mut room, link, "cannot follow");
     }
     let mut room = member();
     let (link, other) = (room.dial_as(2, 1), room.dial_as(3, 1));
@@ -106,15 +106,15 @@ fn what_a_leader_cannot_say_is_refused() {
 }
 
 #[test]
-fn words_in_the_wrong_direction_are_refused() {
+fn messages_in_the_wrong_direction_are_refused() {
     let mut room = member();
     let link = room.dial_as(2, 1);
     room.say(2, link, &Message::AppendResponse { term: 1, index: 0, hint: None });
-    is_refused(&mut room, link, "the other side");
+    is_refused(&mut room, link, "wrong direction");
 }
 
 #[test]
-fn a_member_that_comes_again_ends_its_earlier_connection() {
+fn a_reconnect_closes_the_earlier_connection() {
     let mut room = member();
     let old = room.dial_as(2, 1);
     let new = room.dial_as(2, 1);

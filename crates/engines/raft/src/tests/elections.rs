@@ -1,4 +1,4 @@
-//! Elections: who may lead, and that one does.
+//! Elections: safety and liveness.
 
 use super::room::{Room, ms};
 use crate::Role;
@@ -24,7 +24,7 @@ fn scenarios_1_2_10_a_group_elects_one_with_and_without_prevote() {
 }
 
 #[test]
-fn scenario_1_without_a_quorum_nobody_leads() {
+fn scenario_1_no_leader_is_elected_without_a_quorum() {
     let mut room = Room::empty(&[1, 2, 3, 4, 5], &[]);
     [1, 2].into_iter().for_each(|id| room.start(id));
     room.run(ms(20_000));
@@ -44,7 +44,7 @@ fn scenario_3_every_member_can_lead() {
 }
 
 #[test]
-fn scenario_4_who_lacks_what_is_committed_is_not_elected() {
+fn scenario_4_a_candidate_without_committed_entries_is_not_elected() {
     let mut room = Room::of(3);
     room.elect_one(1);
     room.isolate(3);
@@ -53,7 +53,7 @@ fn scenario_4_who_lacks_what_is_committed_is_not_elected() {
     room.crash(1);
     room.heal_anew();
     let leader = room.elect();
-    assert_eq!(leader, 2, "3 has not what 1 and 2 decided");
+    assert_eq!(leader, 2, "3 lacks what 1 and 2 committed");
     room.assert_all(&["a"]);
 }
 
@@ -84,7 +84,7 @@ fn scenario_5_a_vote_is_given_once_in_a_term() {
     assert_eq!(room.heard(2, link), Some(granted(5, true)));
     let other = room.dial_as(3, 1);
     room.say(3, other, &vote(5, (9, 4), false));
-    assert_eq!(room.heard(3, other), Some(granted(5, false)), "it is given away");
+    assert_eq!(room.heard(3, other), Some(granted(5, false)), "the vote is already cast");
     room.say(2, link, &vote(5, (0, 0), false));
     assert_eq!(room.heard(2, link), Some(granted(5, true)), "the same one asks again");
     room.restart(1);
@@ -96,7 +96,7 @@ fn scenario_5_a_vote_is_given_once_in_a_term() {
 }
 
 #[test]
-fn scenario_6_a_question_before_an_election_changes_nothing() {
+fn scenario_6_a_prevote_changes_nothing() {
     let (mut room, link) = voter();
     room.say(2, link, &vote(5, (0, 0), true));
     let answer = |term, granted| vec![Message::VoteResponse { term, pre: true, granted }];
@@ -109,12 +109,12 @@ fn scenario_6_a_question_before_an_election_changes_nothing() {
 }
 
 #[test]
-fn scenario_111_a_vote_is_told_when_it_is_durable() {
+fn scenario_111_a_vote_is_sent_when_it_is_durable() {
     let (mut room, link) = voter();
     room.hold_disk(1);
     room.say(2, link, &vote(5, (0, 0), false));
     assert_eq!(room.heard(2, link), Some(vec![]));
-    room.sync(1, 2); // the term and the vote, but not whose term it is
+    room.sync(1, 2); // term and vote, but not the term of the vote
     room.flow();
     assert_eq!(room.heard(2, link), Some(vec![]));
     room.release_disk(1);
@@ -132,7 +132,7 @@ fn scenario_12_its_own_vote_counts_when_it_is_durable() {
 }
 
 #[test]
-fn votes_of_others_alone_elect_nobody_who_could_forget_the_term() {
+fn a_candidate_does_not_lead_before_its_term_is_durable() {
     let mut room = Room::empty(&[1, 2, 3, 4, 5], &[]);
     room.setup.pre_vote = false;
     (1..=5).for_each(|id| room.start(id));
@@ -178,18 +178,18 @@ fn scenario_11_timeouts_are_random_and_within_their_bounds() {
     let waits = first_asks(false, Role::Candidate);
     assert!(waits.iter().all(|ms| (1000..2000).contains(ms)), "{waits:?}");
     spread(&waits, 100);
-    // A PreVote disturbs nobody, and no leader is known at a start.
+    // A PreVote is not disruptive, and no leader is known at startup.
     let waits = first_asks(true, Role::PreCandidate);
     assert!(waits.iter().all(|ms| (50..250).contains(ms)), "{waits:?}");
     spread(&waits, 20);
 }
 
-/// Who leads in place of the third of five, and how long after it was lost.
+/// The member that replaces leader 3 of five, and how long that took.
 fn replacement(seed: u64, gone: Option<u64>) -> (Option<u64>, Duration) {
     let mut room = Room::empty(&[1, 2, 3, 4, 5], &[]).seeded(seed);
     (1..=5).for_each(|id| room.start(id));
     room.elect_one(3);
-    room.run(ms(500)); // all have all
+    room.run(ms(500)); // all members are up to date
     gone.into_iter().for_each(|id| room.crash(id));
     let start = room.now;
     room.crash(3);
@@ -209,7 +209,7 @@ fn voters_take_turns_by_their_ids_when_the_leaders_connection_breaks() {
 }
 
 #[test]
-fn scenarios_15_18_a_learner_stands_for_nothing_and_votes_when_it_is_asked() {
+fn scenarios_15_18_a_learner_never_campaigns_but_votes_on_request() {
     let mut room = Room::empty(&[2, 3], &[1]);
     [2, 3].into_iter().for_each(|id| room.play(id));
     room.start(1);
@@ -224,13 +224,13 @@ fn scenarios_15_18_a_learner_stands_for_nothing_and_votes_when_it_is_asked() {
 }
 
 #[test]
-fn scenarios_27_28_a_leader_that_hears_no_quorum_steps_down() {
+fn scenarios_27_28_a_leader_without_a_quorum_steps_down() {
     let mut room = Room::of(3);
     let leader = room.elect();
     let followers: Vec<u64> = (1..=3).filter(|id| *id != leader).collect();
     room.cut(leader, followers[0]);
     room.run(ms(5_000));
-    assert_eq!(room.status(leader).role, Role::Leader, "two of three hear each other");
+    assert_eq!(room.status(leader).role, Role::Leader, "two of three are connected");
     room.cut(leader, followers[1]);
     room.run(ms(1_200));
     assert_eq!(room.status(leader).role, Role::Follower);
@@ -238,7 +238,7 @@ fn scenarios_27_28_a_leader_that_hears_no_quorum_steps_down() {
 }
 
 #[test]
-fn scenario_33_a_member_that_was_cut_off_disturbs_nobody() {
+fn scenario_33_a_partitioned_member_causes_no_disruption() {
     let mut room = Room::of(3);
     room.elect_one(1);
     let term = room.status(1).term;
@@ -250,7 +250,7 @@ fn scenario_33_a_member_that_was_cut_off_disturbs_nobody() {
 }
 
 #[test]
-fn scenarios_32_30_without_prevote_a_higher_term_ends_the_leader_and_somebody_leads() {
+fn scenarios_32_30_without_prevote_a_higher_term_forces_a_new_election() {
     let mut room = Room::empty(&[1, 2, 3], &[]);
     room.setup.pre_vote = false;
     (1..=3).for_each(|id| room.start(id));
@@ -265,7 +265,7 @@ fn scenarios_32_30_without_prevote_a_higher_term_ends_the_leader_and_somebody_le
 }
 
 #[test]
-fn scenarios_24_29_who_hears_a_leader_refuses_others() {
+fn scenarios_24_29_a_follower_with_a_live_leader_refuses_votes() {
     let (mut room, link) = voter();
     room.say(2, link, &append(3, (0, 0), 0));
     room.heard(2, link);
@@ -284,7 +284,7 @@ fn scenarios_24_29_who_hears_a_leader_refuses_others() {
 }
 
 #[test]
-fn scenario_20_who_missed_terms_takes_part_again() {
+fn scenario_20_a_member_that_missed_terms_rejoins() {
     let mut room = Room::of(3);
     room.elect_one(1);
     room.isolate(3);
@@ -302,7 +302,7 @@ fn scenario_20_who_missed_terms_takes_part_again() {
 }
 
 #[test]
-fn scenarios_21_38_members_that_are_told_different_things_get_on() {
+fn scenarios_21_38_members_with_different_settings_make_progress() {
     let mut room = Room::empty(&[1, 2, 3], &[]);
     (room.setup.pre_vote, room.setup.check_quorum) = (false, false);
     (1..=3).for_each(|id| room.start(id));
@@ -319,7 +319,7 @@ fn scenarios_21_38_members_that_are_told_different_things_get_on() {
     }
     room.elect();
     room.run(ms(1_000));
-    assert_eq!(room.state(3), texts, "it went on in every mixture");
+    assert_eq!(room.state(3), texts, "the cluster made progress in every combination");
 }
 
 #[test]
@@ -339,11 +339,11 @@ fn scenario_22_a_pre_candidate_of_a_later_term_is_freed() {
     room.start(3);
     room.heal_anew();
     let leader = room.elect();
-    assert!(room.status(leader).term > ahead, "they go on in a term that suits all");
+    assert!(room.status(leader).term > ahead, "the members continue in a common term");
 }
 
 #[test]
-fn scenario_23_questions_that_cross_each_other_end_in_an_election() {
+fn scenario_23_concurrent_prevotes_end_in_an_election() {
     let mut room = Room::of(4);
     let leader = room.elect();
     room.crash(leader);
@@ -358,10 +358,10 @@ fn scenario_23_questions_that_cross_each_other_end_in_an_election() {
     room.assert_all(&["a"]);
 }
 
-/// Configurations count from the log on: who stands for election asks both halves of the change
-/// that its log ends with, committed or not.
+/// A configuration takes effect once it is in the log, so a candidate needs both majorities of an
+/// uncommitted joint configuration.
 #[test]
-fn scenario_19_who_has_a_change_in_its_log_needs_both_halves() {
+fn scenario_19_a_candidate_with_a_joint_configuration_needs_both_majorities() {
     let mut room = Room::empty(&[1, 2, 3], &[]);
     [2, 3, 4, 5].into_iter().for_each(|id| room.play(id));
     room.start(1);
@@ -394,7 +394,7 @@ fn scenario_7_two_candidates_and_one_of_them_wins() {
 }
 
 #[test]
-fn who_finds_no_leader_says_who_is_missing_less_and_less_often() {
+fn a_stalled_election_reports_missing_voters_with_back_off() {
     let mut room = Room::of(3);
     room.elect_one(1);
     room.crash(1);
@@ -414,7 +414,7 @@ fn who_finds_no_leader_says_who_is_missing_less_and_less_often() {
 }
 
 #[test]
-fn a_follower_whose_leader_falls_silent_says_so() {
+fn a_follower_reports_a_silent_leader() {
     let mut room = Room::of(3);
     room.elect_one(1);
     room.told(3);

@@ -43,7 +43,7 @@ fn two_empty_members_join_the_one_that_has_data() {
 }
 
 #[test]
-fn the_members_change_when_the_running_voters_agree_and_the_new_ones_are_there() {
+fn the_members_change_when_the_running_voters_agree_and_the_new_ones_run() {
     let mut room = founded(&[1, 2, 3]);
     let five = [1, 2, 3, 4, 5];
     for id in [4, 1, 2] {

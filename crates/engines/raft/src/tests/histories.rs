@@ -1,4 +1,4 @@
-//! Logs that begin with a state from elsewhere: whose are one, and whose must not meet.
+//! Logs that begin with an imported state: which are compatible, and which must be kept apart.
 
 use super::room::{CLUSTER, Room, item, members, ms};
 use crate::frames::{Message, VERSION};
@@ -7,11 +7,11 @@ use base::{NodeId, Zxid};
 use broadcast::Base;
 use replication::Greeting;
 
-/// The place that a log of another engine ended at: its fifth entry of epoch 3.
+/// The last zxid of another engine's log: the fifth entry of epoch 3.
 const AT: Zxid = Zxid(3 << 32 | 5);
 const MOVED: u64 = 1 << 63 | 7;
 
-/// Members whose logs begin with the state at a place, each as a history.
+/// Members whose logs begin with an imported state, each given by id, zxid and history.
 fn moved(begins: &[(u64, Zxid, u64)]) -> Room {
     let mut room = Room::empty(&[1, 2, 3], &[]);
     for (id, at, history) in begins {
@@ -38,7 +38,7 @@ fn refusals(room: &Room, id: u64) -> Vec<&str> {
 }
 
 #[test]
-fn the_order_goes_on_behind_a_state_from_elsewhere() {
+fn the_order_continues_after_an_imported_state() {
     let mut room = moved(&[(1, AT, MOVED), (2, AT, MOVED), (3, AT, MOVED)]);
     let leader = room.elect();
     assert!(room.status(leader).term > 3);
@@ -71,7 +71,7 @@ fn members_that_began_with_other_states_do_not_count_each_other() {
                 "{told:?}"
             );
         }
-        // With the other one alone there is no quorum, however late its log.
+        // The member with the other history completes no quorum, however new its log is.
         room.crash(leader);
         room.run(ms(5_000));
         assert_eq!(room.primary(), None);
@@ -79,7 +79,7 @@ fn members_that_began_with_other_states_do_not_count_each_other() {
 }
 
 #[test]
-fn who_began_with_nothing_is_not_of_a_history_from_elsewhere() {
+fn an_empty_start_is_incompatible_with_an_imported_history() {
     let mut room = moved(&[(1, AT, MOVED), (2, AT, MOVED), (3, AT, MOVED)]);
     room.play(9);
     let (version, cluster, history) = (VERSION, CLUSTER, 1);
@@ -90,7 +90,7 @@ fn who_began_with_nothing_is_not_of_a_history_from_elsewhere() {
 }
 
 #[test]
-fn who_has_no_log_takes_the_history_of_its_leaders_state() {
+fn an_empty_member_adopts_the_history_of_its_leaders_snapshot() {
     let mut room = moved(&[(1, AT, MOVED), (2, AT, MOVED)]);
     room.elect_one(1);
     room.propose(1, &["a"]);

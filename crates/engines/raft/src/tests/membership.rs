@@ -1,4 +1,4 @@
-//! Changes of the members.
+//! Reconfiguration.
 
 use super::room::{Room, ms};
 use crate::Role;
@@ -81,8 +81,8 @@ fn scenarios_86_87_a_leader_that_is_removed_hands_over() {
     room.propose(leader, &["b"]);
     room.run(ms(5_000));
     assert_eq!(room.state(leader).len(), 2);
-    assert_eq!(room.primary(), Some(leader), "the old one disturbs nobody");
-    assert_eq!(room.state(1).len(), 1, "and is told no more");
+    assert_eq!(room.primary(), Some(leader), "the old leader causes no disruption");
+    assert_eq!(room.state(1).len(), 1, "and receives no more messages");
 }
 
 #[test]
@@ -104,7 +104,7 @@ fn scenario_92_a_removal_shrinks_the_quorum() {
 }
 
 #[test]
-fn scenario_91_learners_come_are_promoted_and_go() {
+fn scenario_91_learners_are_added_promoted_and_removed() {
     let mut room = Room::of(1);
     room.elect();
     room.propose(1, &["a"]);
@@ -130,7 +130,7 @@ fn scenario_91_learners_come_are_promoted_and_go() {
 }
 
 #[test]
-fn a_change_that_is_cut_takes_its_configuration_with_it() {
+fn truncating_a_reconfiguration_reverts_it() {
     let mut room = Room::of(3);
     room.elect_one(1);
     room.isolate(1);
@@ -148,7 +148,7 @@ fn a_change_that_is_cut_takes_its_configuration_with_it() {
 }
 
 #[test]
-fn scenario_90_who_is_named_again_changes_nothing() {
+fn scenario_90_naming_a_member_again_changes_nothing() {
     let mut room = Room::of(3);
     room.elect_one(1);
     room.propose_only(1, &["members 1,2,3 "]);
@@ -163,7 +163,7 @@ fn scenario_90_who_is_named_again_changes_nothing() {
 }
 
 #[test]
-fn scenario_94_who_is_new_counts_as_heard() {
+fn scenario_94_a_new_member_gets_an_election_timeout_to_respond() {
     let mut room = Room::of(1);
     room.elect();
     room.run(ms(5_000));
@@ -175,7 +175,7 @@ fn scenario_94_who_is_new_counts_as_heard() {
 }
 
 #[test]
-fn scenarios_97_110_what_a_removed_member_writes_late_means_nothing() {
+fn scenarios_97_110_late_messages_of_a_removed_member_are_ignored() {
     let mut room = Room::of(3);
     room.elect_one(1);
     room.hold_disk(3);

@@ -1,4 +1,4 @@
-//! Reads that must see what was decided, or proposed.
+//! Reads that must see earlier commits or proposals.
 
 use super::room::{Room, ms};
 use crate::frames::Message;
@@ -49,9 +49,9 @@ fn scenario_82_a_leader_that_is_cut_off_answers_no_safe_read() {
     assert_eq!(room.read_at(1, read), None);
 }
 
-/// A leader that stood still does not know that it was replaced: its answer takes a round.
+/// A paused leader does not know that it was replaced, so its response needs a round.
 #[test]
-fn a_leader_that_stood_still_answers_no_old_read() {
+fn a_paused_leader_serves_no_stale_read() {
     let mut room = Room::of(3);
     room.elect_one(1);
     room.pause(1);
@@ -59,7 +59,7 @@ fn a_leader_that_stood_still_answers_no_old_read() {
     let leader = room.primary().expect("it was seen");
     room.propose(leader, &["b"]);
     let read = room.read_only(1, ReadLevel::Linearizable);
-    assert_eq!(room.read_at(1, read), None, "before anything of it reaches others");
+    assert_eq!(room.read_at(1, read), None, "before the read reaches other members");
     room.resume(1);
     room.run(ms(3_000));
     assert_eq!(room.read_at(1, read), None);
@@ -87,13 +87,13 @@ fn scenario_75_a_new_leader_waits_for_an_entry_of_its_own_term() {
 }
 
 #[test]
-fn a_round_that_began_before_the_read_answers_it_not() {
+fn a_round_that_began_before_the_read_does_not_confirm_it() {
     let mut room = Room::of(3);
     room.elect_one(1);
     [2, 3].into_iter().for_each(|id| room.net.block(id, 1));
     let first = room.read(1, ReadLevel::Linearizable);
     let second = room.read(1, ReadLevel::Linearizable);
-    // What is on its way back answers the first round alone; then nothing gets to them any more.
+    // The responses in flight confirm only the first round; no later message reaches the followers.
     [2, 3].into_iter().for_each(|id| room.net.block(1, id));
     room.net.unblock(2, 1);
     room.net.unblock(3, 1);
@@ -102,7 +102,7 @@ fn a_round_that_began_before_the_read_answers_it_not() {
     assert_eq!(room.read_at(1, second), None);
 }
 
-/// One entry is decided, and the leader has a lease for clocks that go a quarter faster.
+/// One entry is committed, and the leader's lease allows for 25 % clock drift.
 fn led_by_1_with_leases() -> Room {
     let mut room = Room::empty(&[1, 2, 3], &[]);
     room.setup.lease = Some(Lease { drift_percent: 25 });
@@ -120,19 +120,23 @@ fn scenario_76_a_lease_answers_without_a_round_until_it_is_over() {
     room.isolate(1);
     let read = room.read(1, ReadLevel::Linearizable);
     assert_eq!(room.read_at(1, read), Some(1), "at once");
-    // 1000 ms by clocks that go a quarter faster are 800 ms.
+    // With 25 % drift, a timeout of 1000 ms gives a lease of 800 ms.
     room.run(ms(810));
     assert!(room.now.since(began) < ms(1000) && room.status(1).role == Role::Leader);
     let read = room.read(1, ReadLevel::Linearizable);
-    assert_eq!(room.read_at(1, read), None, "it is over before anybody else can be elected");
+    assert_eq!(
+        room.read_at(1, read),
+        None,
+        "the lease expires before another member can be elected"
+    );
 }
 
 #[test]
 #[should_panic(expected = "a read at 0x1, decided was 0x2")]
-fn scenario_83_a_lease_by_a_clock_that_is_beyond_the_bound_is_found_out() {
+fn scenario_83_clock_drift_beyond_the_bound_is_detected_as_a_stale_lease_read() {
     let mut room = led_by_1_with_leases();
-    // From here on the leader's clock stands still.
-    let stood_still = room.now;
+    // From here on the leader's clock is stopped.
+    let paused_at = room.now;
     room.isolate(1);
     room.pause(1);
     room.until("another leads", |room| room.primary().is_some_and(|leader| leader != 1));
@@ -140,12 +144,12 @@ fn scenario_83_a_lease_by_a_clock_that_is_beyond_the_bound_is_found_out() {
     room.propose(leader, &["b"]);
     assert_eq!(room.status(leader).committed_at, Zxid(2));
     room.resume(1);
-    room.now = stood_still;
+    room.now = paused_at;
     room.read_only(1, ReadLevel::Linearizable);
 }
 
 #[test]
-fn scenario_77_every_question_has_its_answer_also_under_the_same_mark() {
+fn scenario_77_every_read_is_answered_even_with_the_same_context() {
     let mut room = Room::of(1);
     room.elect();
     let mut out = Vec::new();
@@ -159,7 +163,7 @@ fn scenario_77_every_question_has_its_answer_also_under_the_same_mark() {
 }
 
 #[test]
-fn scenario_79_what_a_lost_leader_was_asked_is_forgotten() {
+fn scenario_79_reads_sent_to_a_lost_leader_are_dropped() {
     let mut room = Room::empty(&[1, 2, 3], &[]);
     [2, 3].into_iter().for_each(|id| room.play(id));
     room.start(1);
@@ -186,7 +190,7 @@ fn scenario_79_what_a_lost_leader_was_asked_is_forgotten() {
     assert_eq!((room.read_at(1, first), room.read_at(1, second)), (None, None));
     room.say(2, link, &answer(2));
     assert_eq!((room.read_at(1, first), room.read_at(1, second)), (None, Some(0)));
-    // Somebody else leads, and what the last one says comes late.
+    // Another member leads, and the previous leader's response arrives late.
     let other = room.dial_as(3, 1);
     let entries = vec![Entry::new(3, Zxid(0), Payload::NoOp)];
     let (prev_index, prev_term, commit) = (2, 2, 3);
@@ -213,13 +217,13 @@ fn scenario_80_a_read_is_answered_by_the_quorum_that_is_left() {
     accept(&mut room, 1);
     room.propose(1, &["members 1 "]);
     let read = room.read(1, ReadLevel::Linearizable);
-    assert_eq!(room.read_at(1, read), None, "nobody has answered its round");
+    assert_eq!(room.read_at(1, read), None, "no follower has acknowledged its round");
     accept(&mut room, 2);
     assert_eq!(room.read_at(1, read), Some(0), "it is alone");
 }
 
 #[test]
-fn a_leader_that_told_somebody_to_stand_has_no_leases_in_that_term() {
+fn a_leader_that_sent_timeout_now_has_no_lease_in_that_term() {
     let mut room = Room::empty(&[1, 2, 3], &[]);
     room.setup.lease = Some(Lease { drift_percent: 10 });
     (1..=3).for_each(|id| room.start(id));
@@ -228,19 +232,19 @@ fn a_leader_that_told_somebody_to_stand_has_no_leases_in_that_term() {
     room.pause(3);
     room.give(1, Input::TransferRequested { to: NodeId(3) });
     room.run(ms(2_500));
-    assert_eq!(room.primary(), Some(1), "the transfer came to nothing");
+    assert_eq!(room.primary(), Some(1), "the transfer failed");
     room.cut(1, 2);
     room.net.block(3, 1);
     room.resume(3);
     room.flow();
-    assert_eq!(room.status(3).role, Role::Leader, "it hears of the transfer now");
+    assert_eq!(room.status(3).role, Role::Leader, "the transfer message arrives now");
     room.propose(3, &["b"]);
     let read = room.read(1, ReadLevel::Linearizable);
     assert_eq!(room.read_at(1, read), None, "b is decided");
 }
 
 #[test]
-fn with_leases_a_voter_holds_to_its_leader_across_a_restart() {
+fn a_voter_honours_the_lease_across_a_restart() {
     let mut room = Room::empty(&[1, 2, 3], &[]);
     room.setup.lease = Some(Lease { drift_percent: 10 });
     (1..=3).for_each(|id| room.start(id));
@@ -249,13 +253,13 @@ fn with_leases_a_voter_holds_to_its_leader_across_a_restart() {
     room.isolate(1);
     [2, 3].into_iter().for_each(|id| room.restart(id));
     room.run(ms(700));
-    assert!(room.status(2).term == room.status(1).term, "nobody is elected meanwhile");
+    assert!(room.status(2).term == room.status(1).term, "no leader is elected meanwhile");
     let read = room.read(1, ReadLevel::Linearizable);
     assert_eq!(room.read_at(1, read), Some(0));
 }
 
 #[test]
-fn scenario_78_who_knows_no_leader_says_so() {
+fn scenario_78_a_member_without_a_leader_refuses_reads() {
     let mut room = Room::of(3);
     room.elect_one(1);
     room.crash(1);
@@ -290,7 +294,11 @@ fn a_sync_is_a_barrier_a_leader_that_is_cut_off_answers_none() {
     room.isolate(1);
     let read = room.read(1, ReadLevel::Proposed);
     room.run(ms(500));
-    assert_eq!(room.read_at(1, read), None, "nothing is under way, and another may lead by now");
+    assert_eq!(
+        room.read_at(1, read),
+        None,
+        "nothing is in flight, and another member may lead by now"
+    );
     room.heal();
     room.run(ms(3_000));
     let (leader, read) = (room.lead(), room.read(1, ReadLevel::Proposed));

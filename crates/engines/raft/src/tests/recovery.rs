@@ -1,4 +1,4 @@
-//! Starts on what is durable.
+//! Recovery from durable state.
 
 use super::room::{Room, ms};
 use crate::{Config, Durable, Raft};
@@ -11,7 +11,7 @@ fn a_whole_ensemble_that_is_restarted_has_all_that_was_acknowledged() {
     let leader = room.elect();
     room.propose(leader, &["a", "b"]);
     (1..=3).for_each(|id| room.restart(id));
-    assert!(room.state(1).is_empty(), "nobody knows yet what is committed");
+    assert!(room.state(1).is_empty(), "the commit index is not known yet");
     let leader = room.elect();
     room.run(ms(500));
     room.assert_all(&["a", "b"]);
@@ -20,7 +20,7 @@ fn a_whole_ensemble_that_is_restarted_has_all_that_was_acknowledged() {
 }
 
 #[test]
-fn a_tail_that_was_not_synced_is_lost_and_comes_again() {
+fn an_unsynced_tail_is_lost_and_retransmitted() {
     let mut room = Room::of(3);
     room.elect_one(1);
     room.hold_disk(3);
@@ -54,7 +54,7 @@ fn a_lost_member_does_not_stand_for_election() {
 }
 
 #[test]
-fn a_log_that_cannot_be_gone_on_with_is_refused_with_its_reason() {
+fn an_unrecoverable_log_is_refused_with_its_reason() {
     let config = || Config::new(NodeId(1), 1, super::room::members(&[1], &[]));
     let recover = |durable| {
         let mut out = Vec::new();
@@ -66,13 +66,15 @@ fn a_log_that_cannot_be_gone_on_with_is_refused_with_its_reason() {
         broadcast::Slot { index, period, at, kind, body }
     };
     let slots = vec![slot(1, 1), slot(3, 1)];
-    assert!(recover(Durable { slots, term: 1, ..Durable::default() }).contains("slot 3 behind 1"));
+    assert!(
+        recover(Durable { slots, term: 1, ..Durable::default() }).contains("slot 3 follows slot 1")
+    );
     let slots = vec![slot(1, 4)];
     assert!(recover(Durable { slots, term: 1, ..Durable::default() }).contains("term 4"));
 }
 
 #[test]
-fn a_pause_and_late_words_break_nothing() {
+fn a_pause_and_late_messages_break_nothing() {
     let mut room = Room::of(3);
     room.elect_one(1);
     room.propose(1, &["a"]);
@@ -102,7 +104,7 @@ fn members_that_have_moved_are_dialled_where_the_host_says() {
     let mut raft = raft.unwrap();
     let [(link, second), (_, third)] = &dialled(&out)[..] else { panic!("{out:?}") };
     assert_eq!([&second[..], third], ["elsewhere:1", "m3:1"]);
-    assert_eq!(raft.status().configuration, config().initial, "who votes is the log's word");
+    assert_eq!(raft.status().configuration, config().initial, "the log determines the voters");
     raft.follow_addresses_of_log();
     let (lost, mut out) = (Input::LinkDown { link: *link, reason: String::new() }, Vec::new());
     raft.handle(Time::ZERO, lost, &mut out);

@@ -24,7 +24,7 @@ fn rejected(term: u64, index: u64, hint: (u64, u64)) -> Option<Vec<Message>> {
     Some(vec![Message::AppendResponse { term, index, hint: Some(hint) }])
 }
 
-/// Member 1, followed by the test as its leader 2.
+/// Member 1 as a follower; the test plays its leader, member 2.
 fn follower() -> (Room, LinkId) {
     let mut room = Room::empty(&[1, 2, 3], &[]);
     [2, 3].into_iter().for_each(|id| room.play(id));
@@ -34,7 +34,7 @@ fn follower() -> (Room, LinkId) {
 }
 
 #[test]
-fn scenario_39_proposals_reach_everybody_and_are_answered_where_they_were_made() {
+fn scenario_39_proposals_reach_all_members_and_the_proposer_gets_the_outcome() {
     let mut room = Room::of(5);
     let leader = room.elect();
     let contexts = room.propose(leader, &["a", "b", "c"]);
@@ -44,7 +44,7 @@ fn scenario_39_proposals_reach_everybody_and_are_answered_where_they_were_made()
 }
 
 #[test]
-fn scenario_39_a_letter_of_a_replica_reaches_the_primary_and_its_answer_comes_back() {
+fn scenario_39_a_forwarded_request_reaches_the_primary_and_is_answered() {
     let mut room = Room::of(3);
     let leader = room.elect();
     let replica = if leader == 1 { 2 } else { 1 };
@@ -57,7 +57,7 @@ fn scenario_39_a_letter_of_a_replica_reaches_the_primary_and_its_answer_comes_ba
     room.run(ms(300));
     assert!(room.members[&replica].letters.contains(&item("done")));
     let beats = room.members[&leader].letters.iter().filter(|letter| ***letter == *b"beat");
-    assert!(beats.count() >= 2, "replicas' services say that they are there");
+    assert!(beats.count() >= 2, "the replicas' services respond to heartbeats");
 }
 
 #[test]
@@ -71,26 +71,30 @@ fn scenario_44_the_matrix_of_appends() {
     let (heard, _) = say(append(1, (0, 0), 0, vec![entry(1, 1), entry(1, 2)]));
     assert_eq!(heard, accepted(1, 2));
     let (heard, _) = say(append(1, (5, 1), 0, vec![]));
-    assert_eq!(heard, rejected(1, 5, (2, 1)), "what is before it is missing");
+    assert_eq!(heard, rejected(1, 5, (2, 1)), "the previous entry is missing");
     let (heard, status) = say(append(2, (2, 2), 0, vec![entry(2, 3)]));
     assert_eq!(
         (heard, status.last_index),
         (rejected(2, 2, (2, 1)), 2),
-        "what is before it differs"
+        "the previous entry differs"
     );
     let (heard, status) = say(append(2, (1, 1), 0, vec![entry(2, 2), entry(2, 3)]));
-    assert_eq!((heard, status.last_index), (accepted(2, 3), 3), "what differs is cut");
+    assert_eq!(
+        (heard, status.last_index),
+        (accepted(2, 3), 3),
+        "conflicting entries are truncated"
+    );
     let (heard, status) = say(append(2, (1, 1), 0, vec![entry(2, 2)]));
-    assert_eq!((heard, status.last_index), (accepted(2, 3), 3), "what is equal is kept");
+    assert_eq!((heard, status.last_index), (accepted(2, 3), 3), "matching entries are kept");
     let (_, status) = say(append(2, (3, 2), 99, vec![]));
-    assert_eq!(status.committed, 3, "no further than what is there");
+    assert_eq!(status.committed, 3, "no further than the log");
     let (heard, status) = say(append(2, (1, 1), 0, vec![]));
     assert_eq!((heard, status.committed), (accepted(2, 3), 3), "late, and committed long ago");
     assert_eq!(room.state(1), ["1.1", "2.2", "2.3"]);
 }
 
 #[test]
-fn scenario_43_words_of_an_earlier_term_are_answered_with_the_later_one() {
+fn scenario_43_messages_of_an_earlier_term_are_answered_with_the_current_one() {
     let (mut room, link) = follower();
     room.say(2, link, &append(4, (0, 0), 0, vec![entry(4, 1)]));
     room.heard(2, link);
@@ -101,7 +105,7 @@ fn scenario_43_words_of_an_earlier_term_are_answered_with_the_later_one() {
 }
 
 #[test]
-fn scenario_45_a_commit_counts_only_for_what_is_known_to_be_the_leaders() {
+fn scenario_45_a_follower_commits_only_matching_entries() {
     let (mut room, link) = follower();
     room.say(2, link, &append(1, (0, 0), 0, vec![entry(1, 1), entry(1, 2), entry(1, 3)]));
     let other = room.dial_as(3, 1);
@@ -144,9 +148,9 @@ fn a_leader_counts_itself_when_its_disk_has_it_and_others_without() {
     assert_eq!(room.state(1), ["a", "b"]);
 }
 
-/// An entry of an earlier term is not committed by being on a majority, but by an entry of the
-/// leader's own term behind it: figure 8 of Ongaro, Ousterhout, "In search of an understandable
-/// consensus algorithm", USENIX ATC 2014.
+/// An entry of an earlier term is committed only through a later entry of the leader's term, not by
+/// being on a majority: figure 8 of Ongaro, Ousterhout, "In search of an understandable consensus
+/// algorithm", USENIX ATC 2014.
 #[test]
 fn scenarios_40_41_an_old_entry_is_committed_with_one_of_the_own_term() {
     let mut room = Room::empty(&[1, 2, 3], &[]);
@@ -168,9 +172,9 @@ fn scenarios_40_41_an_old_entry_is_committed_with_one_of_the_own_term() {
     assert_eq!(room.primary(), Some(1), "and only now the service may propose");
 }
 
-/// A new leader brings logs of all kinds in line with few questions: figure 7 of the same paper.
+/// A new leader repairs diverging logs with few probes: figure 7 of the same paper.
 #[test]
-fn scenario_47_logs_that_differ_are_brought_in_line_with_a_question_per_term() {
+fn scenario_47_diverging_logs_are_repaired_with_one_probe_per_term() {
     let mut room = Room::empty(&[1, 2, 3], &[]);
     [2, 3].into_iter().for_each(|id| room.play(id));
     room.start(1);
@@ -201,7 +205,7 @@ fn scenario_50_a_commit_reaches_followers_at_once() {
 }
 
 #[test]
-fn scenarios_51_116_what_is_not_taken_is_refused_with_its_reason() {
+fn scenarios_51_116_refused_proposals_carry_their_reason() {
     let mut room = Room::empty(&[1], &[]);
     room.setup.limits.uncommitted_bytes_max = 5;
     room.start(1);
@@ -214,13 +218,13 @@ fn scenarios_51_116_what_is_not_taken_is_refused_with_its_reason() {
     assert_eq!(room.outcome(1, contexts[0]), full);
     let contexts = room.propose(1, &["c"]);
     let order = Some(Some(Decision::Rejected(Refusal::OutOfOrder)));
-    assert_eq!(room.outcome(1, contexts[0]), order, "its place is not the next one");
+    assert_eq!(room.outcome(1, contexts[0]), order, "its zxid is not the next one");
     room.release_disk(1);
     assert_eq!(room.state(1).len(), 1);
 }
 
 #[test]
-fn scenario_116_who_does_not_lead_refuses_and_who_leads_no_more_says_so() {
+fn scenario_116_a_follower_refuses_proposals_and_a_deposed_leader_reports_it() {
     let mut room = Room::of(3);
     room.elect_one(1);
     let contexts = room.propose(2, &["a"]);
@@ -229,7 +233,7 @@ fn scenario_116_who_does_not_lead_refuses_and_who_leads_no_more_says_so() {
     room.isolate(1);
     let contexts = room.propose(1, &["lost"]);
     room.run(ms(5_000));
-    assert_eq!(room.outcome(1, contexts[0]), None, "nobody knows");
+    assert_eq!(room.outcome(1, contexts[0]), None, "the outcome is unknown");
     assert_eq!(room.members[&1].view, broadcast::View::WithoutQuorum);
     let leader = room.lead();
     room.propose(leader, &["b"]);
@@ -240,10 +244,10 @@ fn scenario_116_who_does_not_lead_refuses_and_who_leads_no_more_says_so() {
 }
 
 #[test]
-fn scenario_115_what_nobody_knows_the_outcome_of_is_applied_once_or_never() {
+fn scenario_115_a_proposal_with_unknown_outcome_is_applied_at_most_once() {
     let mut room = Room::of(3);
     room.elect_one(1);
-    // One that the next leader has, and one that it has not.
+    // One proposal that the next leader has, and one that it lacks.
     [2, 3].into_iter().for_each(|id| room.hold_disk(id));
     let contexts = room.propose(1, &["kept"]);
     room.isolate(1);
@@ -251,7 +255,7 @@ fn scenario_115_what_nobody_knows_the_outcome_of_is_applied_once_or_never() {
     let lost = room.propose(1, &["lost"]);
     room.until("another leads", |room| room.primary().is_some_and(|leader| leader != 1));
     assert_eq!((room.outcome(1, contexts[0]), room.outcome(1, lost[0])), (None, None));
-    // The next question is about one entry more.
+    // The next probe is one entry further.
     let leader = room.primary().expect("it was seen");
     room.propose(leader, &["again"]);
     room.heal_anew();
@@ -261,7 +265,7 @@ fn scenario_115_what_nobody_knows_the_outcome_of_is_applied_once_or_never() {
 }
 
 #[test]
-fn scenarios_56_58_a_window_bounds_what_is_on_its_way_to_a_silent_follower() {
+fn scenarios_56_58_the_window_bounds_the_frames_in_flight_to_a_silent_follower() {
     let mut room = Room::empty(&[1, 2, 3], &[]);
     (room.setup.limits.inflight_max, room.setup.limits.append_size_max) = (3, 1);
     (1..=3).for_each(|id| room.start(id));
@@ -270,7 +274,7 @@ fn scenarios_56_58_a_window_bounds_what_is_on_its_way_to_a_silent_follower() {
     for n in 0..20 {
         room.propose(1, &[&format!("{n}")]);
     }
-    assert_eq!(room.status(1).committed_at, Zxid(20), "the others go on");
+    assert_eq!(room.status(1).committed_at, Zxid(20), "the other members continue");
     assert_eq!(room.status(3).last, Zxid(3), "three frames of one entry");
     assert_eq!(room.status(1).followers[&NodeId(3)].1, Replication::Replicate);
     room.release_disk(3);
@@ -301,7 +305,7 @@ fn sizes(heard: &[Message]) -> Vec<usize> {
 }
 
 #[test]
-fn scenario_46_a_heartbeat_that_is_answered_asks_again_who_has_not_said_how_far_it_is() {
+fn scenario_46_a_heartbeat_response_repeats_a_pending_probe() {
     let mut room = leader(1 << 20);
     room.run(ms(110));
     [2, 3].into_iter().for_each(|id| {
@@ -309,7 +313,7 @@ fn scenario_46_a_heartbeat_that_is_answered_asks_again_who_has_not_said_how_far_
         room.answer_as(id, 1, &Message::HeartbeatResponse { term: 2, round: 1 });
     });
     assert_eq!(sizes(&room.asked_of(2, 1)), [0_usize; 0], "it has all");
-    assert_eq!(sizes(&room.asked_of(3, 1)), [0], "a question, without entries");
+    assert_eq!(sizes(&room.asked_of(3, 1)), [0], "a probe without entries");
 }
 
 #[test]
@@ -326,7 +330,7 @@ fn scenario_53_entries_travel_in_frames_of_bounded_size() {
 }
 
 #[test]
-fn scenario_107_two_appends_on_their_way_to_the_disk_are_acknowledged_one_by_one() {
+fn scenario_107_two_appends_being_written_are_acknowledged_one_by_one() {
     let (mut room, link) = follower();
     room.hold_disk(1);
     room.say(2, link, &append(1, (0, 0), 0, vec![entry(1, 1)]));
@@ -346,7 +350,11 @@ fn scenario_109_a_leader_whose_disk_is_slow_is_replaced_and_keeps_what_was_decid
     room.elect_one(1);
     room.hold_disk(1);
     room.propose(1, &["a"]);
-    assert_eq!((room.state(1).len(), room.state(2).len()), (0, 1), "its own disk has it not");
+    assert_eq!(
+        (room.state(1).len(), room.state(2).len()),
+        (0, 1),
+        "the entry is not on its own disk"
+    );
     room.give(1, Input::TransferRequested { to: NodeId(2) });
     room.until("2 leads", |room| room.primary() == Some(2));
     room.propose(2, &["b"]);
@@ -357,10 +365,10 @@ fn scenario_109_a_leader_whose_disk_is_slow_is_replaced_and_keeps_what_was_decid
     room.assert_all(&["a", "b"]);
 }
 
-/// A leader whose window is full sends nothing more: it must hear how far a follower is from one
-/// that has asked in vain whether it would be elected, and that went on with the same connection.
+/// A leader with a full window sends nothing more. A follower that stays on the same connection
+/// after a failed PreVote must therefore still acknowledge the earlier entries.
 #[test]
-fn scenario_59_who_goes_on_with_its_leader_acknowledges_what_came_before() {
+fn scenario_59_a_follower_that_resumes_acknowledges_earlier_entries() {
     let (mut room, link) = follower();
     room.hold_disk(1);
     room.say(2, link, &append(1, (0, 0), 0, vec![entry(1, 1), entry(1, 2)]));
@@ -388,7 +396,7 @@ fn scenario_60_a_follower_that_comes_back_is_served_at_once() {
 }
 
 #[test]
-fn scenario_54_what_is_proposed_together_travels_together() {
+fn scenario_54_a_batch_of_proposals_shares_one_frame() {
     let mut room = Room::empty(&[1, 2], &[]);
     room.start(1);
     room.start(2);
@@ -403,7 +411,7 @@ fn scenario_54_what_is_proposed_together_travels_together() {
 }
 
 #[test]
-fn a_follower_that_fails_its_disk_is_silent_for_ever() {
+fn a_follower_stays_silent_after_a_disk_failure() {
     let mut room = Room::of(3);
     room.elect_one(1);
     room.give(2, Input::DiskFailed { at: base::Lsn(9) });

@@ -1,4 +1,4 @@
-//! Raft in a room: what the crate `room` must know of it.
+//! Adapts Raft to the cluster harness.
 
 mod check;
 mod transcript;
@@ -18,7 +18,7 @@ use std::time::Duration;
 
 pub(super) type Room = ::room::Room<Setup>;
 
-/// What all members are told at their start.
+/// The configuration that all members start with.
 #[derive(Clone, Debug)]
 pub(super) struct Setup {
     pub(super) initial: Configuration,
@@ -165,12 +165,12 @@ impl Protocol for Setup {
     }
 }
 
-/// These voters and learners, at the addresses that the room knows.
+/// A configuration of these voters and learners, at the harness's addresses.
 pub(super) fn members(voters: &[u64], learners: &[u64]) -> Configuration {
     crate::tests::of(voters, learners)
 }
 
-/// Whether a leader says that it sends a state.
+/// Whether the event reports that a leader sends a snapshot.
 pub(super) fn is_state(event: &trace::Ensemble) -> bool {
     let snap = trace::SyncMethod::Snap;
     matches!(event, trace::Ensemble::LearnerSynced { method, .. } if *method == snap)

@@ -1,10 +1,10 @@
-//! Golden transcripts. `docs/protocols/raft.md` says how to read them.
+//! Golden transcripts. `docs/protocols/raft.md` explains their format.
 
 use super::room::Setup;
 use std::path::Path;
 
 #[test]
-fn scripts_lead_to_what_they_say() {
+fn transcripts_match() {
     let scripts = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scripts");
     ::room::scripts::check::<Setup>(&scripts);
 }

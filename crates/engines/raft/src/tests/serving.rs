@@ -1,4 +1,4 @@
-//! From when on a member serves, and whom it listens to: what only whole services notice.
+//! When a member starts to serve, and which messages reach its service.
 
 use super::room::{Room, item, members};
 use crate::frames::Message;
@@ -26,7 +26,7 @@ fn append(prev_index: u64, commit: u64, entries: Vec<Entry>) -> Message {
 }
 
 fn number_asked(room: &mut Room, link: LinkId) -> Option<u64> {
-    let heard = room.heard(2, link).expect("the connection is there");
+    let heard = room.heard(2, link).expect("the connection exists");
     let number = |message: &Message| {
         if let Message::Read(ReadIndex::Request { number, .. }) = message {
             Some(*number)
@@ -38,7 +38,7 @@ fn number_asked(room: &mut Room, link: LinkId) -> Option<u64> {
 }
 
 #[test]
-fn a_state_that_came_is_served_once_all_in_it_is_known_to_be_committed() {
+fn a_snapshot_is_served_once_all_of_it_is_known_to_be_committed() {
     let mut room = alone();
     let link = room.dial_as(2, 1);
     let configuration = members(&[1, 2, 3], &[]);
@@ -47,13 +47,13 @@ fn a_state_that_came_is_served_once_all_in_it_is_known_to_be_committed() {
     room.say(2, link, &message);
     room.say_state(2, link, (1..=12).map(|at| (Zxid(at), item("x"))).collect());
     assert_eq!(room.status(1).committed, 10);
-    let number = number_asked(&mut room, link).expect("it asks what is committed by now");
+    let number = number_asked(&mut room, link).expect("it requests the current commit position");
     let beat = Message::Heartbeat { term: 1, commit: 10, round: 1, beat: false };
     room.say(2, link, &beat);
     assert_eq!(
         room.members[&1].view,
         View::WithoutQuorum,
-        "that was written before all of it was here"
+        "that was sent before the snapshot was complete"
     );
     room.say(2, link, &Message::Read(ReadIndex::Response { number, at: None }));
     assert_eq!(number_asked(&mut room, link), None);
@@ -61,20 +61,20 @@ fn a_state_that_came_is_served_once_all_in_it_is_known_to_be_committed() {
     let number = number_asked(&mut room, link).expect("it asks again");
     room.say(2, link, &Message::Read(ReadIndex::Response { number, at: Some(Zxid(12)) }));
     room.say(2, link, &append(10, 11, entries(11, 11)));
-    assert_eq!(room.members[&1].view, View::WithoutQuorum, "the state holds some of 12");
+    assert_eq!(room.members[&1].view, View::WithoutQuorum, "the snapshot may contain part of 12");
     room.say(2, link, &append(11, 12, entries(12, 12)));
     assert_eq!(room.members[&1].view, View::Replica { primary: NodeId(2) });
 }
 
 #[test]
-fn who_follows_serves_what_its_leader_had_committed_when_it_was_heard() {
+fn a_follower_serves_once_it_has_the_leaders_first_commit_index() {
     let mut room = alone();
     let link = room.dial_as(2, 1);
     room.say(2, link, &append(0, 3, entries(1, 2)));
     assert_eq!(room.members[&1].view, View::WithoutQuorum, "its own state may hold some of 3");
     room.say(2, link, &append(2, 3, entries(3, 3)));
     assert_eq!(room.members[&1].view, View::Replica { primary: NodeId(2) });
-    // On another connection messages and reads of the first are lost.
+    // A new connection loses the messages and reads of the previous one.
     let other = room.dial_as(2, 1);
     assert_ne!(room.members[&1].view, View::Replica { primary: NodeId(2) });
     room.say(2, other, &append(3, 3, Vec::new()));
@@ -82,7 +82,7 @@ fn who_follows_serves_what_its_leader_had_committed_when_it_was_heard() {
 }
 
 #[test]
-fn a_letter_is_read_in_its_own_term_and_once_there_is_a_primary() {
+fn a_forwarded_message_is_handled_in_its_own_term_once_there_is_a_primary() {
     let mut room = alone();
     let link = room.dial_as(2, 1);
     room.say(2, link, &Message::TimeoutNow { term: 4 });
@@ -90,7 +90,7 @@ fn a_letter_is_read_in_its_own_term_and_once_there_is_a_primary() {
     assert_eq!(room.status(1).role, Role::Leader);
     let forward = |term, text| Message::Forward { term, letter: item(text) };
     room.answer_as(2, 1, &forward(5, "early"));
-    assert!(room.members[&1].letters.is_empty(), "nobody may propose yet");
+    assert!(room.members[&1].letters.is_empty(), "no service may propose yet");
     room.answer_as(2, 1, &Message::AppendResponse { term: 5, index: 1, hint: None });
     assert_eq!(room.members[&1].letters, [item("early")]);
     room.answer_as(2, 1, &forward(4, "late"));
@@ -99,7 +99,7 @@ fn a_letter_is_read_in_its_own_term_and_once_there_is_a_primary() {
 }
 
 #[test]
-fn who_knows_nothing_founds_no_ensemble_of_which_others_know_nothing() {
+fn an_empty_outsider_cannot_found_a_separate_ensemble() {
     let mut room = alone();
     let ask = |room: &mut Room, id, last| {
         let link = room.dial_as(id, 1);
@@ -111,5 +111,5 @@ fn who_knows_nothing_founds_no_ensemble_of_which_others_know_nothing() {
     };
     assert!(!ask(&mut room, 9, 0), "one that is to be added later");
     assert!(ask(&mut room, 2, 0));
-    assert!(ask(&mut room, 9, 1), "one that was added by an entry that this member has not");
+    assert!(ask(&mut room, 9, 1), "a member added by an entry that this member lacks");
 }

@@ -1,4 +1,4 @@
-//! States in place of logs.
+//! Snapshot transfer.
 
 use super::room::{Room, is_state, ms};
 use crate::{Replication, Role};
@@ -23,7 +23,7 @@ fn states_sent(room: &Room, id: u64) -> usize {
 }
 
 #[test]
-fn scenarios_61_68_who_is_too_far_behind_gets_the_state_and_then_the_tail() {
+fn scenarios_61_68_a_lagging_member_gets_a_snapshot_and_then_the_tail() {
     let mut room = behind();
     room.start(3);
     room.run(ms(1_000));
@@ -35,7 +35,7 @@ fn scenarios_61_68_who_is_too_far_behind_gets_the_state_and_then_the_tail() {
 }
 
 #[test]
-fn a_leader_tells_how_a_follower_comes_to_its_log_and_when_it_is_there() {
+fn a_leader_reports_how_and_when_a_follower_catches_up() {
     let mut room = behind();
     let told = |room: &mut Room| -> Vec<String> {
         let is_of_3 = |line: &String| line.contains("a learner") && line.contains("peer=3");
@@ -58,7 +58,7 @@ fn a_leader_tells_how_a_follower_comes_to_its_log_and_when_it_is_there() {
 }
 
 #[test]
-fn scenario_63_nothing_is_sent_while_the_state_is_on_its_way() {
+fn scenario_63_nothing_is_sent_during_a_snapshot_transfer() {
     let mut room = behind();
     room.start(3);
     room.hold_disk(3);
@@ -73,7 +73,7 @@ fn scenario_63_nothing_is_sent_while_the_state_is_on_its_way() {
 }
 
 #[test]
-fn a_leader_with_one_follower_that_fetches_goes_on_leading() {
+fn a_leader_keeps_leading_while_its_only_follower_receives_a_snapshot() {
     let mut room = behind();
     room.start(3);
     room.hold_disk(3);
@@ -81,7 +81,7 @@ fn a_leader_with_one_follower_that_fetches_goes_on_leading() {
     room.run(ms(300));
     room.crash(2);
     room.run(ms(5_000));
-    assert_eq!(room.status(1).role, Role::Leader, "3 says that it is there");
+    assert_eq!(room.status(1).role, Role::Leader, "3 sends keepalives");
     room.release_disk(3);
     room.propose(1, &["z"]);
     room.run(ms(300));
@@ -89,7 +89,7 @@ fn a_leader_with_one_follower_that_fetches_goes_on_leading() {
 }
 
 #[test]
-fn scenarios_69_72_a_crash_before_the_state_is_there_leaves_the_old_log() {
+fn scenarios_69_72_a_crash_before_the_snapshot_is_durable_leaves_the_old_log() {
     let mut room = behind();
     room.start(3);
     room.hold_disk(3);
@@ -102,14 +102,14 @@ fn scenarios_69_72_a_crash_before_the_state_is_there_leaves_the_old_log() {
     assert_eq!(room.state(3).len(), 10);
     room.checkpoint(3);
     room.restart(3);
-    assert_eq!(room.state(3).len(), 10, "scenario 69: from the state alone");
+    assert_eq!(room.state(3).len(), 10, "scenario 69: from the snapshot alone");
     room.run(ms(1_000));
     room.propose(1, &["z"]);
     assert_eq!(room.state(3).len(), 11);
 }
 
 #[test]
-fn scenario_66_a_state_that_is_not_needed_is_not_taken() {
+fn scenario_66_an_unneeded_snapshot_is_refused() {
     use crate::frames::Message;
     use base::Zxid;
     let mut room = Room::empty(&[1, 2, 3], &[]);
@@ -128,13 +128,13 @@ fn scenario_66_a_state_that_is_not_needed_is_not_taken() {
     let (term, history) = (1, 1);
     let message = Message::Snapshot { term, history, index, index_term, at, configuration };
     room.say(2, link, &message);
-    assert_eq!(room.heard(2, link), None, "what follows cannot be read past");
+    assert_eq!(room.heard(2, link), None, "the unread snapshot blocks the connection");
     assert_eq!(room.status(1).committed, 2, "what is in the log is committed");
     assert_eq!(room.state(1).len(), 2);
 }
 
 #[test]
-fn scenario_67_a_state_makes_a_learner_of_who_was_a_voter() {
+fn scenario_67_a_snapshot_can_demote_a_voter_to_a_learner() {
     let mut room = behind();
     room.propose(1, &["members 1,2 3"]);
     room.run(ms(300));
@@ -150,18 +150,18 @@ fn scenario_67_a_state_makes_a_learner_of_who_was_a_voter() {
 }
 
 #[test]
-fn scenario_67_who_is_no_member_any_more_gets_no_state() {
+fn scenario_67_a_removed_member_gets_no_snapshot() {
     let mut room = behind();
     room.propose(1, &["members 1,2 "]);
     room.run(ms(300));
     room.start(3);
     room.run(ms(5_000));
     assert_eq!((states_sent(&room, 1), room.state(3).len()), (0, 0));
-    assert_eq!(room.primary(), Some(1), "and disturbs nobody");
+    assert_eq!(room.primary(), Some(1), "and causes no disruption");
 }
 
 #[test]
-fn scenario_70_nothing_is_delivered_while_a_state_is_on_its_way() {
+fn scenario_70_nothing_is_delivered_during_a_snapshot_transfer() {
     let mut room = behind();
     room.start(3);
     room.hold_disk(3);
@@ -176,9 +176,9 @@ fn scenario_70_nothing_is_delivered_while_a_state_is_on_its_way() {
     assert_eq!(room.state(3).len(), 15);
 }
 
-/// Another member may lead by now. What it sends would be taken for a part of the state.
+/// Another member may lead by now, and its entries would be mistaken for part of the snapshot.
 #[test]
-fn nothing_is_logged_behind_a_state_that_is_to_come() {
+fn nothing_is_appended_during_a_snapshot_transfer() {
     use crate::frames::Message;
     use base::Zxid;
     let mut room = Room::empty(&[1, 2, 3], &[]);
@@ -207,7 +207,7 @@ fn nothing_is_logged_behind_a_state_that_is_to_come() {
 }
 
 #[test]
-fn the_log_on_the_disk_is_cut_behind_a_checkpoint() {
+fn the_log_on_disk_is_compacted_after_a_checkpoint() {
     let mut room = Room::empty(&[1], &[]);
     room.setup.limits.recent_entries = 10;
     room.start(1);
@@ -226,14 +226,14 @@ fn the_log_on_the_disk_is_cut_behind_a_checkpoint() {
 }
 
 #[test]
-fn one_state_is_enough_beside_writes() {
+fn one_snapshot_is_enough_under_write_load() {
     let mut room = Room::empty(&[1, 2, 3], &[]);
     (room.setup.limits.recent_entries, room.setup.limits.append_size_max) = (1, 100);
     ::room::scenarios::one_state_is_enough_beside_writes(room);
 }
 
 #[test]
-fn entries_that_came_while_an_old_leaders_state_was_installed_are_sent_again() {
+fn entries_ignored_during_an_old_leaders_snapshot_are_retransmitted() {
     let mut room = behind();
     room.start(3);
     room.hold_disk(3);

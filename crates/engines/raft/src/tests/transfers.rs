@@ -37,7 +37,7 @@ fn scenarios_99_102_a_slow_member_is_brought_up_to_date_first() {
 }
 
 #[test]
-fn scenario_100_to_itself_a_stranger_or_a_learner_is_nothing() {
+fn scenario_100_a_transfer_to_the_leader_a_non_member_or_a_learner_is_ignored() {
     let mut room = Room::empty(&[1, 2], &[3]);
     (1..=3).for_each(|id| room.start(id));
     room.elect_one(1);
@@ -48,7 +48,7 @@ fn scenario_100_to_itself_a_stranger_or_a_learner_is_nothing() {
 }
 
 #[test]
-fn scenario_101_a_target_that_does_not_take_over_is_given_up() {
+fn scenario_101_a_transfer_times_out() {
     let mut room = Room::of(3);
     room.elect_one(1);
     room.isolate(3);
@@ -56,7 +56,7 @@ fn scenario_101_a_target_that_does_not_take_over_is_given_up() {
     assert_eq!(room.primary(), None);
     room.run(ms(1_100));
     assert_eq!(room.primary(), Some(1), "after an election timeout");
-    room.run(ms(500)); // connections were ended with it, so that nobody waits for lost messages
+    room.run(ms(500)); // the failed transfer closed the connections
     room.propose(1, &["a"]);
     assert_eq!(room.state(2), ["a"]);
     transfer(&mut room, 1, 3);
@@ -82,7 +82,7 @@ fn scenario_103_a_later_term_ends_a_transfer() {
 }
 
 #[test]
-fn scenario_104_who_is_about_to_lose_its_vote_is_no_target() {
+fn scenario_104_a_voter_that_is_being_removed_is_not_a_target() {
     let mut room = Room::of(3);
     room.elect_one(1);
     [2, 3].into_iter().for_each(|id| room.hold_disk(id));
@@ -96,7 +96,7 @@ fn scenario_104_who_is_about_to_lose_its_vote_is_no_target() {
 }
 
 #[test]
-fn scenario_106_who_is_no_member_does_not_stand() {
+fn scenario_106_a_non_member_does_not_campaign() {
     use crate::frames::Message;
     let mut room = Room::empty(&[2, 3], &[]);
     [2, 3].into_iter().for_each(|id| room.play(id));

@@ -1,8 +1,8 @@
-//! Compares the members' configuration files: their settings, and the members that they list.
+//! Compares the members' configuration files: their settings and their member lists.
 //!
-//! If members cannot be changed by a request, the ensemble follows the files. It does so once the
-//! files of all running voters agree, in two ordinary reconfigurations: new members first become
-//! learners, and get their vote when they have caught up.
+//! If dynamic reconfiguration is disabled, the ensemble follows the files once those of all running
+//! voters agree. This takes two ordinary reconfigurations: new members first become learners, and
+//! become voters when they have caught up.
 
 use super::{Admission, Peers, notify};
 use crate::configuration::Configuration;
@@ -13,7 +13,7 @@ use broadcast::{Difference, Output};
 use std::collections::{BTreeMap, BTreeSet};
 use trace::Notice;
 
-/// What a member's configuration file says, as far as the members compare it.
+/// The parts of a configuration file that members compare.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Profile {
     /// Settings that should be the same on all members, as `name=value`.
@@ -26,7 +26,7 @@ pub struct Profile {
 #[derive(Clone, Debug, Default, Hash)]
 pub(super) struct Files {
     pub(super) profile: Profile,
-    /// What was reported last, so that nothing is logged twice in a row.
+    /// The last differences reported, so that none is logged twice in a row.
     differences: BTreeMap<NodeId, Vec<Difference>>,
     obstacle: Option<Notice>,
 }
@@ -55,7 +55,7 @@ impl Admission {
         peers.iter().flat_map(|(node, peer)| self.files.differences(*node, peer)).collect()
     }
 
-    /// The members in this member's file, if they are not those in force.
+    /// The members in this member's file, if they differ from the current configuration.
     pub(crate) fn wanted(&self, members: &Configuration) -> Option<&Configuration> {
         let file = self.files.profile.members.as_ref()?;
         let is_same = file.voters().eq(members.voters()) && file.learners().eq(members.learners());
@@ -100,7 +100,7 @@ impl Admission {
         None
     }
 
-    /// Reports that this member's file lists other members than those in force, if it does.
+    /// Reports if this member's file differs from the current configuration.
     pub(crate) fn report_members(&self, members: &Configuration, out: &mut Vec<Output>) {
         if let Some(file) = self.wanted(members) {
             let [in_force, file] = [members, file].map(|members| describe(&Roles::of(members)));

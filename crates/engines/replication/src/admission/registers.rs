@@ -1,10 +1,10 @@
-//! The registers in which a member's journal keeps its admission.
+//! The journal registers that store a member's admission state.
 
 use crate::identity::{Identity, Stage, TOKENS_MAX};
 use broadcast::{Log, Record};
 
-/// The register that is 1 while a member may have forgotten what it acknowledged. A host gives it
-/// back as `is_lost`.
+/// The register that is 1 while a member may have forgotten its acknowledgements. The host passes
+/// it back as `is_lost`.
 pub const LOST: &str = "lost";
 /// 1 while a member that joined with an empty disk has not had a vote yet.
 pub(super) const NEWCOMER: &str = "newcomer";
@@ -23,7 +23,7 @@ macro_rules! numbered {
 }
 
 const TOKENS: [&str; TOKENS_MAX] = numbered!("founder");
-/// The latest start that was seen of each other member, by its id modulo the number of these.
+/// The latest known start of each peer, indexed by member id modulo the length of this array.
 pub(super) const SEEN: [&str; 24] = numbered!("seen");
 
 pub(super) fn record(name: &'static str, value: u64) -> Record {
@@ -34,10 +34,10 @@ pub(super) fn get(log: &Log, name: &str) -> Option<u64> {
     log.registers.get(name).map(|value| value.cast_unsigned())
 }
 
-/// The registers of an identity in the order of writing. The last one puts it into force.
+/// The registers of an identity in write order. The last one makes the identity take effect.
 pub(super) fn of(identity: &Identity) -> Vec<(&'static str, u64)> {
     let Identity { stage, tokens } = identity;
-    // An empty member's token is in `DISK`: these may be half overwritten after a crash.
+    // An empty member's token is in `DISK`, because a crash may leave these partly overwritten.
     let tokens = if *stage == Stage::Empty { &[][..] } else { tokens };
     let head = (IDENTITY, (*stage as u64) << 8 | tokens.len() as u64);
     TOKENS.into_iter().zip(tokens.iter().copied()).chain([head]).collect()

@@ -1,13 +1,14 @@
 //! Detects a data directory that was replaced by an older copy.
 //!
-//! Such a member has forgotten what it acknowledged, but its files look complete. So every start
-//! gets a number, and the other members remember the latest one that they have seen:
+//! Such a member has forgotten acknowledgements, but its files look complete. Every start therefore
+//! gets a number, and peers remember the latest one that they have seen:
 //!
 //! ```text
 //! | from the disk's token: 24 bits | count of starts: 24 bits | random: 16 bits |
 //! ```
-//! The count grows when the member meets its first peer, and has compared: restarts in isolation
-//! would otherwise hide an old copy. A copy that was taken after the member's last start is not detected in this way.
+//! The count grows only after the member has compared it with its first peer; otherwise restarts in
+//! isolation would hide an old copy. A copy that was taken after the member's last start is not
+//! detected.
 
 use super::registers::{self, SEEN, START};
 use base::{NodeId, Rng};
@@ -15,7 +16,7 @@ use broadcast::Log;
 
 #[derive(Clone, Debug, Default, Hash)]
 pub(super) struct Starts {
-    /// The number of this start; that of the last one until a peer is met.
+    /// The number of this start, or of the previous start until the first peer connects.
     pub(super) own: u64,
     /// The random part of this start's number, until it is used.
     random: Option<u64>,
@@ -47,13 +48,13 @@ impl Starts {
         })
     }
 
-    /// Whether `seen` is a start of this disk that the disk does not know.
+    /// Whether `seen` is a start of this disk that is not recorded on the disk.
     pub(super) fn is_before(&self, seen: u64) -> bool {
         seen != self.own && is_same_disk(seen, self.own) && seen & COUNT >= self.own & COUNT
     }
 
-    /// A peer has been met that has `seen` this start. Returns whether `own` has changed: it does
-    /// at the first peer, and to continue after a start that the disk had forgotten.
+    /// Handles a peer whose latest known start of this member is `seen`. Returns whether `own` has
+    /// changed, which happens at the first peer and when skipping past a forgotten start.
     pub(super) fn advance(&mut self, seen: u64) -> bool {
         let (is_behind, random) = (self.is_before(seen), self.random.take());
         if is_behind || random.is_some() {
@@ -77,8 +78,9 @@ fn slot(node: NodeId) -> usize {
     (node.0 % SEEN.len() as u64) as usize
 }
 
-/// How far the count jumps when an old copy is detected. Other peers may have seen later starts than
-/// the first witness. The member's readmission covers those too, so they must not suspend it again.
+/// How far the count jumps when an old copy is detected. Other peers may have seen later starts
+/// than the first peer did. The readmission covers those too, so they must not suspend the member
+/// again.
 const FORGOTTEN_MAX: u64 = 1024;
 const DISK: u64 = 0xffff_ff00_0000_0000;
 const COUNT: u64 = 0x0000_00ff_ffff_0000;

@@ -37,7 +37,7 @@ fn draw(rng: &mut Rng) -> Control {
 }
 
 #[test]
-fn frames_come_out_as_they_went_in_and_damaged_ones_do_no_harm() {
+fn control_frames_round_trip_and_corrupt_ones_do_not_panic() {
     let mut rng = Rng::new(1);
     for _ in 0..2000 {
         let (control, mut frame) = (draw(&mut rng), Vec::new());

@@ -1,8 +1,8 @@
-//! The beginning of a connection: members introduce themselves, greet, and part if they do not
-//! belong together.
+//! The handshake: members introduce themselves, greet, and disconnect if they do not belong
+//! together.
 //!
-//! Releases without introductions close a connection that begins with one. The next attempt then
-//! leaves it out, as long as this member accepts such releases.
+//! Releases without introductions close a connection that starts with one. The next attempt then
+//! omits the introduction, as long as this member accepts such releases.
 
 use super::{Link, Links, Message, Next, Stage};
 use crate::admission::{Effects, is_same_disk};
@@ -13,15 +13,15 @@ use base::{Lsn, NodeId, Time};
 use broadcast::{LinkId, Output};
 use bytes::{BufMut, Bytes};
 
-/// What members tell each other first. They part if they cannot belong together.
+/// The first message of an engine on a connection, which the receiver checks for compatibility.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Greeting {
     /// The version of the sender's messages.
     pub version: u16,
-    /// The number of the ensemble's name.
+    /// The number derived from the ensemble's name.
     pub cluster: u64,
-    /// 0 while the sender's log is empty, 1 if the log began with nothing, and else the number of
-    /// the state from which it was imported; 0 fits with all.
+    /// 0 while the sender's log is empty, 1 if the log began empty, and otherwise the number of the
+    /// imported state that it began with. 0 is compatible with every history.
     pub history: u64,
     /// The sender.
     pub from: NodeId,
@@ -63,7 +63,7 @@ impl Links {
             return self.insert(id, None, Stage::Greeting, now);
         }
         let Some(Link { node: Some(to), stage, since, .. }) = self.links.get_mut(&id) else {
-            return out.push(Output::Close { link: id }); // it is wanted no more
+            return out.push(Output::Close { link: id }); // no longer needed
         };
         (*stage, *since) = (Stage::Greeting, now);
         let to = *to;
@@ -95,7 +95,7 @@ impl Links {
         }
     }
 
-    /// Handles a control frame; `None` if the engine need not know of it.
+    /// Handles a control frame; `None` if it does not concern the engine.
     pub(super) fn control<M>(
         &mut self,
         id: LinkId,
@@ -127,7 +127,7 @@ impl Links {
             }
             (Control::Note(note), Some(_)) if link.peer.is_some() => Some(Next::Note(note)),
             (Control::Introduction(_) | Control::Note(_), _) => {
-                Some(Next::Bad("it does not greet".to_owned()))
+                Some(Next::Bad("the peer did not send a greeting".to_owned()))
             }
         }
     }
@@ -143,7 +143,7 @@ impl Links {
         let Some((greeting, to)) =
             message.greeting().filter(|(_, to)| to.is_some() == id.is_accepted())
         else {
-            return Next::Bad("it does not greet".to_owned());
+            return Next::Bad("the peer did not send a greeting".to_owned());
         };
         let from = greeting.from;
         let checked = self.check::<M>(id, &greeting, to);
@@ -170,7 +170,7 @@ impl Links {
         Next::Greeted
     }
 
-    /// Checks what the engine's own greeting says.
+    /// Validates the engine's greeting.
     fn check<M: Message>(
         &self,
         id: LinkId,
@@ -180,13 +180,15 @@ impl Links {
         let Greeting { version, cluster: theirs, history, from } = *greeting;
         let (cluster, ours, own, me) = (self.cluster, self.history, M::VERSION, self.me);
         if version != own {
-            return Err(format!("it speaks version {version}, this member {own}"));
+            return Err(format!("the peer uses protocol version {version}, this member {own}"));
         }
         if theirs != cluster {
-            return Err(format!("it is of cluster {theirs:#x}, this member of {cluster:#x}"));
+            return Err(format!(
+                "the peer belongs to cluster {theirs:#x}, this member to {cluster:#x}"
+            ));
         }
-        // A member that has no history yet fits with everyone, and takes over its leader's.
-        // Where both have an identity, that decides, and gives the better advice.
+        // A member without a history is compatible with every peer, and adopts its leader's. If
+        // both sides have an identity, that check decides instead, as its error is more helpful.
         let peer = self.links.get(&id).and_then(|link| link.peer.as_ref());
         let is_final = peer.is_some_and(|peer| peer.identity.stage == identity::Stage::Final);
         let are_identified = is_final && self.admission.identity().is_some();
@@ -201,17 +203,17 @@ impl Links {
                 Err(format!("member {} looks for {}, this is {}", from.0, to.0, me.0))
             }
             None if self.node(id) != Some(from) => {
-                Err(format!("member {} is at another one's address", from.0))
+                Err(format!("member {} responded at another member's address", from.0))
             }
             Some(_) if self.ready().any(|(link, node)| node == from && link > id) => {
                 // Its greeting was delayed, and must not close the connection that has replaced it.
-                Err(format!("member {} has connected again since", from.0))
+                Err(format!("member {} already has a newer connection", from.0))
             }
             Some(_) | None => Ok(()),
         }
     }
 
-    /// Has admission judge the member at the other end.
+    /// Runs the admission check on the peer.
     fn admit(
         &mut self,
         id: LinkId,
@@ -239,7 +241,7 @@ impl Links {
         self.admission.meet((from, is_dialled), peer, now, effects)
     }
 
-    /// Tells the other side why the connection is about to be closed, so that both logs say it.
+    /// Sends the peer the reason for closing the connection, so that both sides log it.
     fn refusal<M>(&mut self, id: LinkId, reason: String, out: &mut Vec<Output>) -> Next<M> {
         if self.links.get(&id).is_some_and(|link| link.peer.is_some()) {
             self.send_control(id, &Control::Refusal(reason.clone()), Lsn::ZERO, out);
@@ -247,9 +249,9 @@ impl Links {
         Next::Bad(reason)
     }
 
-    /// A member has introduced itself, so connections to it without an introduction were a mistake.
-    /// One to an earlier disk of the member may still be half open, and an empty member must not
-    /// found an ensemble with that disk's token.
+    /// The peer has introduced itself, so connections to it without an introduction must be
+    /// replaced. A connection to an earlier disk of the peer may also be half open, and an empty
+    /// member must not found an ensemble with that disk's token.
     fn retire_old_links(&mut self, node: NodeId, start: u64, now: Time) {
         let is_empty = self.admission.is_empty();
         let is_old = |link: &&mut Link| {
@@ -261,7 +263,7 @@ impl Links {
         self.links.values_mut().filter(is_old).for_each(|link| link.retired = Some(now));
     }
 
-    /// Answers a member's first greeting. It has begun anew, so its earlier connections are closed.
+    /// Responds to a `Hello`. The peer has reconnected, so its earlier connections are closed.
     fn welcome<M: Message>(&mut self, id: LinkId, from: NodeId, out: &mut Vec<Output>) {
         let is_old = |(other, link): &(&LinkId, &Link)| {
             other.is_accepted() && **other != id && link.node == Some(from)
@@ -272,13 +274,13 @@ impl Links {
     }
 }
 
-/// The longest frame that may begin with these bytes before both sides have greeted. A stranger
-/// could otherwise make this member keep a large one in memory.
+/// The size limit for a frame with this prefix before the handshake is complete. Without it an
+/// unknown peer could make this member buffer a large frame.
 pub(super) fn size_max(bytes: &[u8]) -> usize {
     if bytes.len() <= HEADER || Control::begins(bytes) { CONTROL_SIZE_MAX } else { GREETING_MAX }
 }
 
-/// Connections that a member has at most: several for each member of the largest ensemble.
+/// The maximum number of connections: several for each member of the largest ensemble.
 const LINKS_MAX: usize = 1024;
 /// The longest greeting, in bytes.
 const GREETING_MAX: usize = 64 - HEADER;

@@ -1,4 +1,4 @@
-//! What an engine asks about its own admission, and about that of the connected members.
+//! Access to the admission state of this member and of its connected peers.
 
 use super::{Links, Stage};
 use crate::admission::{Effects, Peers, Profile};
@@ -26,7 +26,8 @@ impl Links {
         self.announce(out);
     }
 
-    /// Sets what this member's file says, and reports if it lists other members than `members`.
+    /// Sets this member's configuration file, and reports if its member list differs from
+    /// `members`.
     pub fn set_profile(
         &mut self,
         profile: Profile,
@@ -38,15 +39,15 @@ impl Links {
         self.announce(out);
     }
 
-    /// Whether the member at the other end may vote, by its own word. `None` for older releases,
-    /// which do not say.
+    /// Whether the peer reports that it may vote; `None` for older releases, which do not report
+    /// it.
     #[must_use]
     pub fn peer_votes(&self, id: LinkId) -> Option<bool> {
         let peer = self.links.get(&id)?.peer.as_ref()?;
         Some(!peer.is_lost && peer.identity.stage != identity::Stage::Empty)
     }
 
-    /// How many voters a connected member's file wants to store a write; 0 for a majority.
+    /// The write quorum in a connected member's configuration file; 0 for a majority.
     #[must_use]
     pub fn peer_write_quorum(&self, node: NodeId) -> Option<u16> {
         Some(self.links.get(&self.either(node)?)?.peer.as_ref()?.write_quorum)
@@ -59,13 +60,13 @@ impl Links {
         }
     }
 
-    /// Lets this member vote again, after everything that it has written so far.
+    /// Lets this member vote again, once everything it has written so far is durable.
     pub fn readmit(&mut self, journal: &mut Persisted, out: &mut Vec<Output>) {
         self.admission.readmit(&mut Effects { journal, out });
         self.announce(out);
     }
 
-    /// This member's standing, for monitoring.
+    /// This member's admission state and configuration differences, for monitoring.
     #[must_use]
     pub fn relations(&self) -> Relations {
         let (identity, votes) = (self.admission.identity(), self.admission.votes());
@@ -76,8 +77,8 @@ impl Links {
         }
     }
 
-    /// For the member that changes the configuration, while no change is in progress: the next
-    /// one on the way to the members in the files, if it is due.
+    /// The next configuration on the way to the members in the files, if one is due. Called by the
+    /// member that drives reconfiguration, while none is in progress.
     pub fn next_members(
         &mut self,
         members: &Configuration,
@@ -116,7 +117,8 @@ impl Links {
     }
 }
 
-/// The introductions on all ready connections. Of two to one member the dialled one counts.
+/// The introductions on all ready connections. Of two connections to a member, the dialled one
+/// wins.
 fn introductions(links: &std::collections::BTreeMap<LinkId, super::Link>) -> Peers<'_> {
     let ready = links.values().rev().filter(|link| link.stage == Stage::Ready);
     ready

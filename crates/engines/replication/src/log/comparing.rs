@@ -1,4 +1,4 @@
-//! What members compare of their logs when they connect: the beginning, and what is committed.
+//! The log comparison between connecting members: the initial configuration and committed entries.
 
 use super::{Entry, Log, Payload, base_of, persist_base};
 use crate::configuration::Configuration;
@@ -8,8 +8,8 @@ use bytes::Bytes;
 use std::sync::Arc;
 
 impl Log {
-    /// Whether another log with an entry of `term` at `index` must differ from what is committed
-    /// here. Terms never decrease along a log, which also tells about entries that are compacted.
+    /// Whether another log with an entry of `term` at `index` must differ from the committed
+    /// entries here. Terms never decrease along a log, so this also works for compacted entries.
     #[inline]
     pub fn contradicts(&self, index: u64, term: u64) -> bool {
         match self.term(index.min(self.committed)) {
@@ -19,14 +19,13 @@ impl Log {
         }
     }
 
-    /// The members with which the log began, as a base has them; `None` if it begins later by now.
+    /// The log's initial configuration, encoded as in a base; `None` once the base has advanced.
     pub fn origin(&self) -> Option<Bytes> {
         let (index, configuration) = self.configurations.front()?;
         (*index == 0).then(|| base_of(self.base, configuration).configuration)
     }
 
-    /// Lets a log that is still empty begin with the members that another log began with. Returns
-    /// whether it does.
+    /// Replaces the initial configuration of an empty log with a peer's. Returns whether it did.
     pub fn set_origin(
         &mut self,
         origin: &[u8],
@@ -42,8 +41,8 @@ impl Log {
         true
     }
 
-    /// The index of the last committed item in memory, and its term and checksum. Terms alone do not
-    /// tell two logs apart if members that were restored from old copies have used a term again.
+    /// The index, term and checksum of the last committed item in memory. Terms alone cannot
+    /// distinguish two logs if members that were restored from old copies have reused a term.
     pub fn last_committed_item(&self) -> Option<(u64, [u64; 2])> {
         let mut indexes = (self.base.index + 1..=self.committed).rev();
         indexes.find_map(|index| Some((index, name(self.entry(index)?)?)))

@@ -1,4 +1,4 @@
-//! An entry of the log, and what it can hold.
+//! Log entries and their payloads.
 
 use crate::configuration::Configuration;
 use base::{Lsn, Zxid};
@@ -6,15 +6,15 @@ use broadcast::{Context, Item, Items, Slot, SlotKind};
 use bytes::Bytes;
 use std::sync::Arc;
 
-/// The content of an entry: a service's items, a change of the members, or nothing.
+/// The content of an entry: the service's items, a configuration, or nothing.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Payload {
-    /// Nothing: the first entry of each leader. When it is committed, all before it is, too, also
-    /// what earlier leaders left behind (dissertation, section 3.6.2).
+    /// The first entry of each leader. Committing it also commits all earlier entries, including
+    /// those of previous leaders (dissertation, section 3.6.2).
     NoOp,
-    /// What the service proposed. Only this kind and the next are delivered.
+    /// An item that the service proposed. Only `Item` and `Items` are delivered.
     Item(Item),
-    /// Several items, which are logged and decided together. They name no members.
+    /// A batch of items, logged and decided together. It contains no reconfiguration.
     Items(Items),
     /// The configuration that ends a joint one, written by the leader. The joint one itself needs
     /// no entry of its own: every member derives it from the item that names the new members.
@@ -22,7 +22,7 @@ pub enum Payload {
 }
 
 impl Payload {
-    /// Its kind, as a number for frames and journals.
+    /// The payload's kind, as encoded in frames and journals.
     pub fn kind(&self) -> u8 {
         match self {
             Payload::NoOp => 0,
@@ -32,25 +32,24 @@ impl Payload {
         }
     }
 
-    /// Reads the payload of this kind.
+    /// Decodes a payload of this kind.
     ///
     /// # Errors
-    /// Why it is none.
+    /// If the kind is unknown or the body is malformed.
     pub fn read(kind: u8, body: Bytes) -> Result<Payload, &'static str> {
         match kind {
             0 if body.is_empty() => Ok(Payload::NoOp),
             1 => Ok(Payload::Item(body)),
             2 => match Configuration::decode(&body) {
                 Ok(configuration) => Ok(Payload::Configuration(Arc::new(configuration))),
-                Err(_) => Err("it names no good configuration"),
+                Err(_) => Err("its configuration is invalid"),
             },
-            3 => Items::read(body).map(Payload::Items).ok_or("its items do not fill it"),
-            _ => Err("an entry is of no kind that there is"),
+            3 => Items::read(body).map(Payload::Items).ok_or("its batch of items is malformed"),
+            _ => Err("unknown entry kind"),
         }
     }
 
-    /// The bytes of its item, which the limits of the log count; the engine's own entries count
-    /// none.
+    /// The item bytes that count towards the log's limits; 0 for the engine's own entries.
     pub(super) fn len(&self) -> usize {
         match self {
             Payload::Item(item) => item.len(),
@@ -59,7 +58,7 @@ impl Payload {
         }
     }
 
-    /// As how many entries the limits of the log count it.
+    /// How many entries the payload counts as towards the log's limits.
     pub(super) fn weight(&self) -> u64 {
         if let Payload::Items(items) = self { items.count().into() } else { 1 }
     }
@@ -81,12 +80,12 @@ pub struct Entry {
     pub term: u64,
     /// The zxid of the last item up to this entry, its own if it is one.
     pub at: Zxid,
-    /// The content, which only the service or the configuration gives a meaning to.
+    /// The content, which is opaque to the log.
     pub payload: Payload,
-    /// The journal record that holds it on this member's disk: the entry is durable when that is.
+    /// The journal record that holds the entry on this member's disk.
     pub lsn: Lsn,
-    /// The mark of the proposal, if this member's service proposed it and still waits for the
-    /// outcome. Of several items it is that of the first one, and the others have the next marks.
+    /// The context of the proposal, if this member's service waits for its outcome. In a batch it
+    /// belongs to the first item, and the other items have consecutive contexts.
     pub context: Option<Context>,
 }
 
@@ -96,7 +95,7 @@ impl Entry {
         Entry { term, at, payload, lsn: Lsn::ZERO, context: None }
     }
 
-    /// The slot that holds it on the disk, at this index.
+    /// The journal slot for this entry at `index`.
     #[must_use]
     #[inline]
     pub fn slot(&self, index: u64) -> Slot {
@@ -113,10 +112,10 @@ impl Entry {
         Slot { index, period: self.term, at: self.at, kind, body }
     }
 
-    /// The entry that a slot holds.
+    /// Decodes the entry in a slot.
     ///
     /// # Errors
-    /// If there is something else in it.
+    /// If the slot holds no valid entry.
     pub fn of(slot: &Slot) -> Result<Entry, &'static str> {
         let kind = match slot.kind {
             SlotKind::Empty => 0,
@@ -127,11 +126,11 @@ impl Entry {
         Ok(Entry::new(slot.period, slot.at, Payload::read(kind, slot.body.clone())?))
     }
 
-    /// How many bytes it takes in a frame.
+    /// The encoded size in a frame, in bytes.
     pub fn size(&self) -> usize {
         self.payload.len() + ENTRY_OVERHEAD
     }
 }
 
-/// How many bytes an entry takes in a frame beside its payload: term, zxid, kind and length.
+/// The bytes of an entry in a frame besides its payload: term, zxid, kind and length.
 pub const ENTRY_OVERHEAD: usize = 2 * 8 + 1 + 4;

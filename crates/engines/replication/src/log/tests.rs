@@ -1,4 +1,4 @@
-//! The log by itself.
+//! Unit tests of the log.
 
 use super::{Entry, Log, Parts, Payload, Persisted, Retention};
 use crate::configuration::tests::of;
@@ -24,7 +24,7 @@ fn log(slots: &[(u64, u64)], applied: i64) -> Log {
     Log::recover(Parts { base, slots, applied, retention, names: |_| None }).expect("a good log")
 }
 
-/// The answer is the largest index whose term is not later than the one that was asked for.
+/// The result is the largest index whose term is not later than the given one.
 #[test]
 fn scenario_48_a_conflict_is_found_term_by_term() {
     let log = log(&[(1, 1), (2, 1), (3, 4), (4, 4), (5, 5)], 0);
@@ -49,9 +49,9 @@ fn the_last_durable_entry_is_found_wherever_it_is() {
     }
 }
 
-/// The completion of a write says nothing of another entry that has its index now.
+/// The completion of a write does not cover another entry that has since taken its index.
 #[test]
-fn scenario_108_what_was_written_again_is_not_durable_by_the_first_write() {
+fn scenario_108_a_rewritten_entry_is_not_durable_by_the_first_write() {
     let (mut log, mut journal, mut out) = (log(&[], 0), Persisted::default(), Vec::new());
     let item = |term| Entry::new(term, Zxid(1), Payload::Item(Bytes::from_static(b"x")));
     log.append(item(1), &mut journal, &mut out);
@@ -62,7 +62,7 @@ fn scenario_108_what_was_written_again_is_not_durable_by_the_first_write() {
     journal.durable = Lsn(1);
     assert_eq!(log.durable_index(&journal), 0);
     journal.durable = Lsn(4);
-    assert_eq!(log.durable_index(&journal), 0, "what follows is another entry yet");
+    assert_eq!(log.durable_index(&journal), 0, "the next entry has been replaced");
     journal.durable = Lsn(5);
     assert_eq!(log.durable_index(&journal), 1);
 }
@@ -85,7 +85,7 @@ fn the_disk_is_freed_up_to_a_mark_that_its_state_holds() {
 }
 
 #[test]
-fn what_cannot_be_gone_on_with_is_refused() {
+fn an_unrecoverable_log_is_refused() {
     let recover = |slots: Vec<Slot>, applied| {
         let retention = Retention::new(4, 1000);
         let (base, applied) = (base(0, 0, 0), Zxid(applied));
@@ -127,7 +127,7 @@ fn a_state_that_ends_among_the_items_of_an_entry_gets_the_rest() {
 }
 
 #[test]
-fn each_item_of_an_entry_counts_for_what_stays_in_memory() {
+fn each_item_of_a_batch_counts_for_retention() {
     let mut log = log_of_batches(10, 0);
     log.commit(10);
     log.deliver(&Persisted::default(), &mut Vec::new());

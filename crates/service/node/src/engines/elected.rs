@@ -1,15 +1,15 @@
-//! An engine with a log of its own below the service: Raft, Paxos or Totem. ZooKeeper's memberships
-//! become the engine's configurations. Where there is no leader, its place is taken by the member that
-//! sees to what the time brings.
+//! The adapter for engines with their own log: Raft, Paxos and Totem. It converts ZooKeeper's
+//! memberships to the engine's configurations. In a leaderless engine, the member that expires
+//! sessions is presented as the leader.
 //!
-//! The engine itself keeps track of which members decide. The service shows, and checks changes against,
-//! the last membership that was delivered. The entry that changes it is ZooKeeper's reconfig
-//! transaction, so one text serves both. Quorums are majorities: groups and weights are refused.
+//! The engine tracks the voters itself. The service shows the last delivered membership and
+//! validates changes against it. A reconfiguration entry is ZooKeeper's reconfig transaction, so
+//! both use the same text. Quorums are majorities: groups and weights are refused.
 //!
-//! Only the engine's log says which members vote; without `reconfigEnabled` the engine itself makes
-//! the log follow the files. The members' addresses are in the log and in the configuration
-//! file, and the file's are used until the log has later ones. So members that were all moved to
-//! other addresses find each other by their files, as those over ZAB do.
+//! Only the engine's log determines the voters; without `reconfigEnabled` the engine makes the log
+//! follow the configuration files. Addresses are in both the log and the file, and the file's are
+//! used until the log has newer ones. Members that all moved to new addresses thus find each other
+//! through their files, as with ZAB.
 
 use super::in_force::{committed, is_later, of_engine};
 use super::{Beginning, MemberEngine, shown};
@@ -23,12 +23,13 @@ use trace::{Ensemble, Event};
 use tree::Tree;
 use wire::quorum::{Membership, PeerState, Server, Status};
 
-/// An engine with an elected leader, and what the service asks it beside the contract.
+/// An engine with an elected leader, with the queries that the service needs beyond the contract.
 pub(super) trait Led: Machine<Input = Input, Output = Output> + fmt::Debug + Send {
-    /// What it puts into its order.
+    /// Whether the engine orders transactions or requests.
     const ORDER: Order = Order::Transactions;
 
-    /// The service has applied a change of the members. Only for engines that cannot read it in an entry.
+    /// The service has applied a reconfiguration. Only for engines that cannot detect it in an
+    /// entry.
     fn reconfigure(&mut self, target: Configuration) {
         let _ = target;
     }
@@ -59,7 +60,7 @@ pub(super) trait Led: Machine<Input = Input, Output = Output> + fmt::Debug + Sen
         None
     }
 
-    /// What it does now. It copies the configuration.
+    /// The member's current status. It copies the configuration.
     fn standing(&self) -> Standing;
 
     /// The leader, if the member knows one; itself if it leads.
@@ -68,7 +69,7 @@ pub(super) trait Led: Machine<Input = Input, Output = Output> + fmt::Debug + Sen
     /// The last zxid that it knows to be decided.
     fn committed_at(&self) -> Zxid;
 
-    /// The member at the other end of a connection, and up to where it has this leader's log.
+    /// The follower on this connection, and the last zxid of this leader's log that it has.
     fn learner(&self, link: LinkId) -> Option<(NodeId, Zxid)>;
 
     /// The members by which the engine counts quorums.
@@ -77,13 +78,13 @@ pub(super) trait Led: Machine<Input = Input, Output = Output> + fmt::Debug + Sen
     /// As [`MemberEngine::relations`].
     fn relations(&self) -> Relations;
 
-    /// Sets what the configuration file says.
+    /// Sets the content of the configuration file.
     fn set_profile(&mut self, profile: Profile, out: &mut Vec<Output>);
 
     /// Whether members can be changed now.
     fn may_reconfigure(&self) -> bool;
 
-    /// Dials members where the log says from now on, and not where the file does.
+    /// Uses the addresses in the log from now on, instead of those in the file.
     fn follow_addresses_of_log(&mut self);
 
     /// Calls `take` for each transaction that a record of its journal holds.
@@ -92,20 +93,20 @@ pub(super) trait Led: Machine<Input = Input, Output = Output> + fmt::Debug + Sen
     }
 }
 
-/// What a member over such an engine does at a moment.
+/// The engine-independent status of a member.
 #[derive(Clone, Debug)]
 pub(super) struct Standing {
-    pub(super) doing: Doing,
+    pub(super) activity: Activity,
     /// Whether its service may serve clients.
     pub(super) serving: bool,
     /// The members that decide, as the log names them.
     pub(super) configuration: Configuration,
-    /// Of a leader: for each other member, how far it is, and whether it keeps up.
+    /// On a leader: each other member's progress, and whether it is in sync.
     pub(super) followers: BTreeMap<NodeId, (u64, bool)>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Doing {
+pub(super) enum Activity {
     Leads,
     Follows,
     /// It stands for election.
@@ -125,13 +126,13 @@ pub(super) struct Elected<E> {
     committed: Membership,
     /// A membership that was delivered, until [`MemberEngine::take_changed`] returns it.
     changed: Option<Membership>,
-    /// Whether the engine has followed the files, until [`MemberEngine::take_followed`] is asked.
+    /// Whether the engine has followed the files since the last [`MemberEngine::take_followed`].
     has_followed: bool,
 }
 
 impl<E: Led> Elected<E> {
-    /// Starts an engine for the member `me`. `recover` makes it of its log, and of the addresses at
-    /// which members are dialled in place of those in the log.
+    /// Starts an engine for the member `me`. `recover` builds it from the log and from addresses
+    /// that override those in the log.
     pub(super) fn start<X>(
         me: NodeId,
         initial: Membership,
@@ -171,12 +172,12 @@ impl<E: Led> Elected<E> {
         };
         elected.want();
         elected.show_engines_members();
-        // The log may say at once what is decided behind the tree's state.
+        // Recovery may immediately deliver decided entries after the tree's state.
         elected.delivered(&out[before..known]);
         Ok(elected)
     }
 
-    /// Where the files count, the engine changes its members by itself, without a transaction.
+    /// With static configuration the engine changes its members itself, without a transaction.
     fn show_engines_members(&mut self) {
         if self.is_static
             && let Some(now) =
@@ -186,10 +187,10 @@ impl<E: Led> Elected<E> {
         }
     }
 
-    /// Notes the memberships among what was delivered.
+    /// Adopts the memberships in delivered entries.
     fn delivered(&mut self, outputs: &[Output]) {
         if E::ORDER == Order::Requests {
-            return; // nobody knows yet what they do
+            return; // their effect is unknown until they are applied
         }
         for output in outputs {
             if let Output::Deliver { item, .. } = output
@@ -200,8 +201,7 @@ impl<E: Led> Elected<E> {
         }
     }
 
-    /// Tells the engine which members the service has named. Perhaps no entry of the engine's own has
-    /// followed yet.
+    /// Passes the service's membership to the engine, which may not have logged it yet.
     fn want(&mut self) {
         if !self.is_static
             && self.committed.version() > 0
@@ -211,7 +211,7 @@ impl<E: Led> Elected<E> {
         }
     }
 
-    /// Takes over the membership that the tree shows; `None` means that the file's still counts.
+    /// Adopts the membership that the tree shows; `None` means that the file's still applies.
     fn take(&mut self, shown: Option<Membership>) {
         let is_later = shown.as_ref().is_some_and(|shown| is_later(shown, &self.initial));
         if is_later && !self.is_static {
@@ -282,11 +282,11 @@ impl<E: Led> MemberEngine for Elected<E> {
 
     fn members(&self) -> Option<Members> {
         let standing = self.engine.standing();
-        if standing.doing != Doing::Leads || !standing.serving {
+        if standing.activity != Activity::Leads || !standing.serving {
             return None;
         }
         let committed = self.committed.version();
-        // A change that is under way has a later version.
+        // A reconfiguration in progress has a later version.
         let last_seen = if self.engine.may_reconfigure() {
             self.committed.clone()
         } else {
@@ -301,12 +301,12 @@ impl<E: Led> MemberEngine for Elected<E> {
     fn status(&self) -> Option<Status> {
         let (standing, leader) = (self.engine.standing(), self.engine.leader());
         let votes = self.committed.is_voter(self.me.0.cast_signed());
-        let role = match (standing.doing, leader) {
-            (Doing::Leads, _) => PeerState::Leading,
-            (Doing::Silent, _) => PeerState::Silent,
-            (Doing::Follows, Some(_)) if votes => PeerState::Following,
-            (Doing::Follows, Some(_)) => PeerState::Observing,
-            (Doing::Follows | Doing::Stands, _) => PeerState::Looking,
+        let role = match (standing.activity, leader) {
+            (Activity::Leads, _) => PeerState::Leading,
+            (Activity::Silent, _) => PeerState::Silent,
+            (Activity::Follows, Some(_)) if votes => PeerState::Following,
+            (Activity::Follows, Some(_)) => PeerState::Observing,
+            (Activity::Follows | Activity::Stands, _) => PeerState::Looking,
         };
         let keeps_up = standing.followers.iter().filter(|(_, (_, keeps_up))| *keeps_up);
         let (followers, observers): (Vec<NodeId>, Vec<NodeId>) = keeps_up
@@ -353,7 +353,7 @@ impl<E: Led> MemberEngine for Elected<E> {
         self.engine.learner(link)
     }
 
-    /// The voter with the most entries, of those that keep up.
+    /// The in-sync voter with the most entries.
     fn successor(&self) -> Option<NodeId> {
         let standing = self.engine.standing();
         let votes = |node: &NodeId| standing.configuration.is_voter(*node);
@@ -407,7 +407,7 @@ pub(super) fn configuration(membership: &Membership) -> Result<Configuration, Co
     Configuration::new(voters, observers)
 }
 
-/// The addresses at which the other members reach it: its quorum ports.
+/// The addresses at which peers reach this server: its quorum ports.
 pub(super) fn addresses(server: &Server) -> Addresses {
     server.addresses().iter().map(|address| address.quorum().to_string()).collect()
 }

@@ -10,8 +10,8 @@ pub(super) fn is_later(shown: &Membership, file: &Membership) -> bool {
     shown.version() > file.version()
 }
 
-/// The membership in force. It is the one that the tree shows; with the file's addresses, if those
-/// count and the file names the same members.
+/// The membership in force: the one that the tree shows, with the file's addresses if those apply
+/// and the file lists the same members.
 pub(super) fn committed(
     shown: Option<Membership>,
     file: &Membership,
@@ -25,9 +25,9 @@ pub(super) fn committed(
     shown
 }
 
-/// The membership of an ensemble that follows its files, if the engine's members are not those of
-/// `last`. Lines come from the file, else from `last`. The log has no election ports, so a member
-/// that neither lists gets the port 0.
+/// The membership of an ensemble that follows its files, if the engine's members differ from
+/// `last`. Server lines are taken from the file, or else from `last`. The log has no election
+/// ports, so a member listed in neither gets port 0.
 pub(super) fn of_engine(
     members: &Configuration,
     file: &Membership,

@@ -1,6 +1,6 @@
-//! Paxos below the service.
+//! The adapter for Paxos.
 
-use super::elected::{Doing, Elected, Led, Standing, addresses, configuration, named};
+use super::elected::{Activity, Elected, Led, Standing, addresses, configuration, named};
 use super::{Beginning, MemberEngine, StartEngine, StoppedLog};
 use crate::recovery::RecoverError;
 use base::{NodeId, Rng, Time, Zxid};
@@ -50,15 +50,15 @@ impl StartEngine for PaxosConfig {
 impl Led for Paxos {
     fn standing(&self) -> Standing {
         let status = self.status();
-        let doing = match status.role {
-            Role::Leader => Doing::Leads,
-            Role::Follower => Doing::Follows,
-            Role::Proposer => Doing::Stands,
-            Role::Silent => Doing::Silent,
+        let activity = match status.role {
+            Role::Leader => Activity::Leads,
+            Role::Follower => Activity::Follows,
+            Role::Proposer => Activity::Stands,
+            Role::Silent => Activity::Silent,
         };
         let followers = status.followers.into_iter();
         Standing {
-            doing,
+            activity,
             serving: status.serving,
             configuration: status.configuration,
             followers: followers
@@ -104,8 +104,8 @@ impl Led for Paxos {
     }
 }
 
-/// Paxos' log while no member runs. All of its votes count as chosen, so members may each move their
-/// own data only if all have the same: see `docs/operating/migration.md`.
+/// Offline access to a Paxos log. All votes are treated as chosen, so members may each migrate
+/// their own data only if all have the same votes: see `docs/operating/migration.md`.
 pub(super) struct Stopped;
 
 impl StoppedLog for Stopped {
@@ -130,7 +130,7 @@ impl StoppedLog for Stopped {
         log: &Log,
     ) -> Result<Vec<(Zxid, Item)>, RecoverError> {
         let mut whole = log.clone();
-        // What the member has voted for, and not only what it knows to be chosen.
+        // Include all of the member's votes, not only the values that it knows to be chosen.
         whole.registers.insert(paxos::CHOSEN.to_owned(), i64::MAX);
         let mut out = Vec::new();
         recover(me, initial, &whole, &mut out)?;

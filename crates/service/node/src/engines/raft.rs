@@ -1,6 +1,6 @@
-//! Raft below the service.
+//! The adapter for Raft.
 
-use super::elected::{Doing, Elected, Led, Standing, addresses, configuration, named};
+use super::elected::{Activity, Elected, Led, Standing, addresses, configuration, named};
 use super::{Beginning, MemberEngine, StartEngine, StoppedLog, last_entry};
 use crate::recovery::RecoverError;
 use base::{NodeId, Rng, Time, Zxid};
@@ -14,9 +14,9 @@ use wire::quorum::{Membership, Server};
 pub struct RaftConfig {
     /// The configuration of the engine.
     pub engine: Config,
-    /// The members of the configuration file. They count until an entry names others. The file's
-    /// addresses count for longer: until an entry of a later version brings new ones, and always if
-    /// members cannot be changed while they run ([`keeper::Config::reconfig_enabled`]).
+    /// The members in the configuration file, which apply until an entry replaces them. The file's
+    /// addresses apply until an entry with a later version sets new ones, and always if dynamic
+    /// reconfiguration is disabled ([`keeper::Config::reconfig_enabled`]).
     pub membership: Membership,
 }
 
@@ -51,15 +51,15 @@ impl StartEngine for RaftConfig {
 impl Led for Raft {
     fn standing(&self) -> Standing {
         let status = self.status();
-        let doing = match status.role {
-            Role::Leader => Doing::Leads,
-            Role::Follower => Doing::Follows,
-            Role::PreCandidate | Role::Candidate => Doing::Stands,
-            Role::Silent => Doing::Silent,
+        let activity = match status.role {
+            Role::Leader => Activity::Leads,
+            Role::Follower => Activity::Follows,
+            Role::PreCandidate | Role::Candidate => Activity::Stands,
+            Role::Silent => Activity::Silent,
         };
         let followers = status.followers.into_iter();
         Standing {
-            doing,
+            activity,
             serving: status.serving,
             configuration: status.configuration,
             followers: followers
@@ -101,7 +101,7 @@ impl Led for Raft {
     }
 }
 
-/// Raft's log while no member runs.
+/// Offline access to a Raft log.
 pub(super) struct Stopped;
 
 impl StoppedLog for Stopped {

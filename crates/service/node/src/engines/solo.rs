@@ -1,4 +1,4 @@
-//! The engine of a server alone. The order is that of its own log.
+//! The engine of a standalone server, whose order is that of its own log.
 
 use super::{Beginning, MemberEngine, StartEngine};
 use crate::recovery::RecoverError;

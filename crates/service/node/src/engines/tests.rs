@@ -16,8 +16,8 @@ type Quiet = OneThread<NoClients>;
 /// The position of a change of the members, and the voters from then on.
 type Told = (Zxid, Vec<i64>);
 
-/// An engine with one member, which begins a new view with each signal of its timer, and takes a
-/// proposal only then.
+/// A single-member engine that starts a new view on each timer expiry, and orders a proposal only
+/// then.
 #[derive(Debug)]
 struct Ring {
     last: Zxid,
@@ -38,7 +38,7 @@ impl Machine for Ring {
     type Input = broadcast::Input;
     type Output = broadcast::Output;
 
-    #[allow(clippy::wildcard_enum_match_arm)] // all others mean nothing to it
+    #[allow(clippy::wildcard_enum_match_arm)] // it ignores all other inputs
     fn handle(&mut self, _: Time, input: broadcast::Input, out: &mut Vec<broadcast::Output>) {
         match input {
             broadcast::Input::Proposed(mut proposals) => self.waiting.append(&mut proposals),
@@ -82,7 +82,7 @@ impl MemberEngine for Ring {
     }
 }
 
-/// A member on an empty tree, and what its engine is told of changes of the members.
+/// A member with an empty tree, and the reconfigurations reported to its engine.
 fn member(out: &mut Vec<Output>) -> (Member<Quiet>, Quiet, Arc<Mutex<Vec<Told>>>) {
     let mut keeper = keeper::Config::standalone();
     (keeper.reconfig_enabled, keeper.auth.skip_acl) = (true, true);
@@ -153,7 +153,7 @@ fn requests_are_applied_when_they_are_durable_and_void_ones_are_proposed_again()
 }
 
 #[test]
-fn the_engine_is_told_of_members_that_a_request_has_changed() {
+fn the_engine_is_notified_of_a_reconfiguration_request() {
     let (wall, mut out) = (WallTime(0), Vec::new());
     let (mut member, shared, told) = member(&mut out);
     let mut submissions = Submissions::default();

@@ -1,6 +1,6 @@
-//! Totem's ring below the service: every member puts its clients' requests into the order itself.
+//! The adapter for Totem, in which every member orders its own clients' requests.
 
-use super::elected::{Doing, Elected, Led, Standing, addresses, configuration};
+use super::elected::{Activity, Elected, Led, Standing, addresses, configuration};
 use super::{Beginning, MemberEngine, StartEngine, StoppedLog, last_entry};
 use crate::recovery::RecoverError;
 use base::{NodeId, Rng, Time, Zxid};
@@ -77,15 +77,15 @@ impl Led for Replica {
     fn standing(&self) -> Standing {
         let status = self.status();
         let me = self.first_voter().filter(|node| *node == status.me);
-        let doing = match status.role {
-            Role::Primary if me.is_some() => Doing::Leads,
-            Role::Primary => Doing::Follows,
-            Role::Looking | Role::Minority => Doing::Stands,
-            Role::Silent => Doing::Silent,
+        let activity = match status.role {
+            Role::Primary if me.is_some() => Activity::Leads,
+            Role::Primary => Activity::Follows,
+            Role::Looking | Role::Minority => Activity::Stands,
+            Role::Silent => Activity::Silent,
         };
         let others = status.members.into_iter().filter(|node| *node != status.me && me.is_some());
         Standing {
-            doing,
+            activity,
             serving: status.role == Role::Primary,
             configuration: status.configuration,
             followers: others.map(|node| (node, (0, self.is_synced(node)))).collect(),
@@ -100,7 +100,7 @@ impl Led for Replica {
         self.decided_at()
     }
 
-    /// Nobody learns from one member alone.
+    /// A ring has no learners that follow a single member.
     fn learner(&self, _: LinkId) -> Option<(NodeId, Zxid)> {
         None
     }
@@ -127,7 +127,7 @@ impl Led for Replica {
     }
 }
 
-/// Totem's log while no member runs.
+/// Offline access to a Totem log.
 pub(super) struct Stopped;
 
 impl StoppedLog for Stopped {
@@ -136,8 +136,8 @@ impl StoppedLog for Stopped {
         let (addresses, rng, now) = (BTreeMap::new(), Rng::new(0), Time::ZERO);
         Replica::recover(config, log.clone().into(), addresses, rng, now, &mut Vec::new())?;
         let (epoch, index) = last_entry(log);
-        // Other engines count their periods in steps of one, and some have room for 31 bits only. A log
-        // that was moved here begins with such a period.
+        // Other engines increment their periods by one, and some have only 31 bits for them. A log
+        // that was migrated to Totem begins with such a period.
         let period = epoch >> EPOCH_SHIFT;
         Ok((if period == 0 { epoch } else { period }, index))
     }

@@ -1,8 +1,8 @@
-//! ZAB below the service. ZAB itself handles ZooKeeper's configurations, and writes their texts.
+//! The adapter for ZAB, which handles ZooKeeper's configurations and writes their files itself.
 //!
-//! A host enables the safeguards against operators' mistakes by two entries in the registers of
+//! A host enables the safeguards against operator mistakes with two registers in
 //! [`Beginning::log`]: `zab::ENSEMBLE_ID` with the number in the file of that name (0 without the
-//! file), and `storage::INITIALIZE` if that file was there before the recovery.
+//! file), and `storage::INITIALIZE` if that file existed before recovery.
 
 use super::{Beginning, MemberEngine, StartEngine, shown};
 use crate::recovery::RecoverError;

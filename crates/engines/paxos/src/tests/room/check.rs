@@ -1,8 +1,8 @@
-//! The invariants. Their names, such as P4, are those of `docs/protocols/paxos.md`.
+//! The invariants, named (P4 and so on) as in `docs/protocols/paxos.md`.
 //!
-//! What is chosen is found out from the disks alone: a slot's value is chosen as soon as enough
-//! voters have a vote for it in one ballot, whether or not anybody knows. P6 for what is applied,
-//! and P11 for reads, are checked by the crate `room`: every engine keeps them.
+//! The checker derives chosen values from the disks alone: a value is chosen as soon as enough
+//! voters have durably voted for it in one ballot, whether or not any member knows. The harness
+//! checks P6 for applied items and P11 for reads, since they hold for every engine.
 
 use super::{Room, promised};
 use crate::log::{Mark, Vote};
@@ -17,28 +17,28 @@ use base::{NodeId, Zxid};
 use broadcast::{Item, SlotKind};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What has ever been seen.
+/// Everything observed during the run.
 #[derive(Default)]
 pub(in crate::tests) struct Truth {
-    /// Who led in which ballot, with the number of its start.
+    /// For each ballot that had a leader, the number of that member's start.
     pub(super) led: BTreeMap<Ballot, u64>,
     /// How often each member was started.
     starts: BTreeMap<u64, u64>,
-    /// The promise of each member; behind a restart at least the durable one.
+    /// The promise of each member; after a restart at least the durable one.
     promised: BTreeMap<u64, Ballot>,
-    /// The last record of each disk that was looked at.
+    /// The last record that was checked on each disk.
     read: BTreeMap<u64, u64>,
-    /// Every vote that was ever durable: the value, and who has voted for it.
+    /// Every vote that was ever durable: the value and its voters.
     votes: BTreeMap<(u64, Ballot), (Value, BTreeSet<u64>)>,
     /// The value that its first proposer put into a slot.
     named: BTreeMap<(u64, Ballot), Value>,
-    /// What is chosen, from the first slot on.
+    /// The chosen values, from the first slot on.
     chosen: BTreeMap<u64, Chosen>,
     /// The members that choose the next slot.
     members: Option<Members>,
-    /// The slot that has brought them.
+    /// The slot that introduced those members.
     changed: u64,
-    /// Up to where it was checked that a member knows what is chosen.
+    /// The slot up to which each member's chosen values have been checked.
     known: BTreeMap<u64, u64>,
 }
 
@@ -48,7 +48,7 @@ struct Chosen {
     order: Order,
 }
 
-/// What the order has come to: the last zxid, and the proposer of the last value unless that is void.
+/// A position in the order: the last zxid, and the proposer of the last value unless that is void.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Order {
     at: Zxid,
@@ -56,7 +56,7 @@ struct Order {
 }
 
 impl Order {
-    /// An item counts only on top of what its own proposer had put into the slot before.
+    /// An item is void unless the previous slot holds its own proposer's value.
     fn then(self, value: &Value) -> (Order, bool) {
         let is_on_top = self.origin == Some(value.origin);
         let (at, counts) = match &value.payload {
@@ -87,7 +87,7 @@ impl Truth {
         }
     }
 
-    /// Takes a value for chosen, and finds out what it does to the order and to the members.
+    /// Records a chosen value and its effect on the order and the members.
     fn choose(&mut self, slot: u64, ballot: Ballot, value: &Value) {
         for ((_, later), (other, _)) in self.votes.range((slot, ballot)..=(slot, HIGHEST)) {
             assert_eq!(other, value, "P4: slot {slot} is chosen in {ballot}, voted in {later}");
@@ -95,7 +95,7 @@ impl Truth {
         let before = self.chosen.get(&(slot - 1)).map_or(Order::default(), |chosen| chosen.order);
         let (order, counts) = before.then(value);
         let old = self.members.clone();
-        let members = self.members.as_mut().expect("somebody was started");
+        let members = self.members.as_mut().expect("a member was started");
         match &value.payload {
             Payload::Quorum(size) if counts => members.accept = *size,
             Payload::Item(item) if counts => {
@@ -111,16 +111,17 @@ impl Truth {
         self.chosen.insert(slot, Chosen { ballot, value: value.clone(), order });
     }
 
-    /// Whether the proposer of this ballot knew the members that choose the next slot. If it had
-    /// something else in the slot that has brought them, it counted others.
+    /// Whether this ballot's proposer knew the members that choose the next slot. If it had another
+    /// value in the slot that introduced them, it counted different voters.
     fn knows_members(&self, ballot: Ballot) -> bool {
         let Some((value, _)) = self.votes.get(&(self.changed, ballot)) else { return true };
         self.chosen.get(&self.changed).is_none_or(|chosen| chosen.value == *value)
     }
 
-    /// Looks for new votes on all disks, and for what is chosen with them.
+    /// Scans all disks for new votes and newly chosen values.
     fn look(&mut self, room: &Room) {
-        // If every voter must accept a value, those that kept their disks have all that is chosen.
+        // If every voter must accept a value, the voters that kept their disks hold all chosen
+        // values.
         let needs_all = |it: &Members| it.accept_size() == it.configuration.voters().count();
         let counts_lost = self.members.as_ref().is_some_and(needs_all);
         for (id, disk) in &room.disks {
@@ -145,7 +146,7 @@ impl Truth {
     fn next_chosen(&self, room: &Room) -> Option<(u64, Ballot, Value)> {
         let (slot, members) = (self.last() + 1, self.members.as_ref()?);
         if is_played(members, room) {
-            return None; // nobody knows what the test has voted for
+            return None; // the votes of members that the test plays are unknown
         }
         let mut votes = self.votes.range((slot, Ballot::ZERO)..=(slot, HIGHEST));
         votes.find_map(|((_, ballot), (value, voters))| {
@@ -155,7 +156,7 @@ impl Truth {
     }
 }
 
-/// The value of a vote, to be kept.
+/// An owned copy of a vote's value.
 fn kept(vote: &Vote<'_>) -> Value {
     vote.value.map(Item::copy_from_slice)
 }
@@ -169,7 +170,7 @@ fn runs(slots: &[broadcast::Slot]) -> impl DoubleEndedIterator<Item = Run> {
     votes.map(|slot| Run::read(&slot.body).expect("it was written by a member"))
 }
 
-/// A member goes on with what is durable.
+/// A member has restarted from its durable state.
 pub(super) fn started(room: &Room, truth: &mut Truth, id: u64) {
     if room.strangers.contains(&id) {
         return;
@@ -202,7 +203,7 @@ fn mark(disk: &Disk) -> Mark {
     marks.max_by_key(|mark| mark.slot).unwrap_or_default()
 }
 
-/// After a step of this member.
+/// Checks the invariants after a step of this member.
 pub(super) fn check(room: &Room, truth: &mut Truth, id: u64) {
     truth.look(room);
     let core = &room.members[&id].engine.core;
@@ -216,13 +217,13 @@ pub(super) fn check(room: &Room, truth: &mut Truth, id: u64) {
     }
 }
 
-/// P5, P12: what a member takes for chosen is so.
+/// P5, P12: every value that a member considers chosen is chosen.
 fn check_chosen(room: &Room, truth: &mut Truth, id: u64) {
     let core = &room.members[&id].engine.core;
     let chosen = core.log.chosen();
     let is_played = truth.members.as_ref().is_some_and(|members| is_played(members, room));
     if is_played && chosen == core.log.base() && chosen > truth.last() {
-        // The test has sent it a state.
+        // The test has sent it a snapshot.
         let (at, origin) = (core.log.place().at, core.log.place().origin);
         let (value, order) = (Value::no_op(core.promised, at), Order { at, origin });
         truth.chosen.insert(chosen, Chosen { ballot: core.promised, value, order });
@@ -235,12 +236,12 @@ fn check_chosen(room: &Room, truth: &mut Truth, id: u64) {
             truth.choose(slot, core.promised, &kept(&vote));
         }
         let seen = truth.chosen.get(&slot).map(|chosen| &chosen.value);
-        assert_eq!(seen, Some(&kept(&vote)), "P5, P12: slot {slot} is taken for chosen at {id}");
+        assert_eq!(seen, Some(&kept(&vote)), "P5, P12: {id} wrongly considers slot {slot} chosen");
     }
     if let Some(Chosen { order, .. }) = truth.chosen.get(&chosen) {
         let place = core.log.place();
         let own = Order { at: place.at, origin: place.origin };
-        assert_eq!(own, *order, "P6: the order at {id} behind slot {chosen}");
+        assert_eq!(own, *order, "P6: the order at {id} after slot {chosen}");
     }
 }
 
@@ -254,10 +255,10 @@ fn check_leader(room: &Room, truth: &mut Truth, id: u64) {
     let open = core.log.votes_from(core.log.chosen() + 1);
     let mut behind = open.skip_while(|vote| core.log.changed_by(&vote.value).is_none()).skip(1);
     let is_behind = behind.any(|vote| vote.ballot == ballot);
-    assert!(!is_behind, "P9: {id} proposes behind an open change of the members");
+    assert!(!is_behind, "P9: {id} proposes after an open reconfiguration");
 }
 
-/// P8: what a message says of its sender's disk is so.
+/// P8: a message's claims about its sender's disk are true.
 pub(super) fn check_sent(room: &Room, truth: &Truth, from: u64, message: &Message) {
     let disk = &room.disks[&from];
     match message {

@@ -1,4 +1,4 @@
-//! What records and messages say, in the words of Paxos.
+//! Formats Paxos's records and messages for transcripts.
 
 use crate::message::Message;
 use crate::run::Run;
@@ -22,19 +22,20 @@ pub(super) fn recorded(record: &Record) -> String {
     }
 }
 
-/// What a message says, if it is worth a line.
+/// The transcript line of a message; `None` if it is omitted.
 pub(super) fn said(message: &Message) -> Option<String> {
     Some(match message {
         Message::Greeting(..)
         | Message::ReachBack(_)
         | Message::Led { .. }
         | Message::Touch { .. } => return None,
-        // Who leads is worth a line when it is said first; the heartbeats repeat it.
+        // The first `Lead` is shown; periodic heartbeats only repeat it.
         Message::Lead { beat: true, .. } => return None,
         Message::Reach(reach) if !reach.is_free => return None,
         Message::Reach(reach) => {
-            let hears: Vec<String> = reach.hears.iter().map(|node| node.0.to_string()).collect();
-            format!("Reach: it is free, and hears [{}]", hears.join(" "))
+            let receives_from: Vec<String> =
+                reach.receives_from.iter().map(|node| node.0.to_string()).collect();
+            format!("Reach: it is free, and hears [{}]", receives_from.join(" "))
         }
         Message::Prepare { ballot, wanted, .. } => {
             format!("Prepare {ballot}{}", if *wanted { ", the leader wants it" } else { "" })

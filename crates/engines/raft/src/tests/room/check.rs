@@ -1,7 +1,6 @@
-//! The invariants. Their names, such as R3, are those of `docs/protocols/raft.md`.
+//! The invariants, named (R3 and so on) as in `docs/protocols/raft.md`.
 //!
-//! R5 for what is applied, and R13 for reads, are checked by the crate `room`: every engine keeps
-//! them.
+//! The harness checks R5 for applied items and R13 for reads, since they hold for every engine.
 
 use super::{Room, term, vote};
 use crate::Role;
@@ -10,27 +9,27 @@ use crate::log::Payload;
 use base::{NodeId, Zxid};
 use std::collections::BTreeMap;
 
-/// What has ever been seen.
+/// Everything observed during the run.
 #[derive(Default)]
 pub(in crate::tests) struct Truth {
-    /// Who led which term.
+    /// The leader of each term.
     pub(super) leaders: BTreeMap<u64, u64>,
-    /// What an entry of this index and term is, and the term of the one before it.
+    /// The content of the entry with each index and term, and the term of the previous entry.
     entries: BTreeMap<(u64, u64), (u64, Zxid, Payload)>,
     /// The term of every committed entry, and in which term that was seen first.
     committed: BTreeMap<u64, (u64, u64)>,
-    /// The term of each leader, and what it had committed when it was looked at last.
+    /// Each leader's term, and its commit index at the last check.
     decided: BTreeMap<u64, (u64, u64)>,
-    /// The term of each member; behind a restart at least the durable one.
+    /// The term of each member; after a restart at least the durable one.
     terms: BTreeMap<u64, u64>,
 }
 
-/// A member goes on with what is durable.
+/// A member has restarted from its durable state.
 pub(super) fn started(room: &Room, truth: &mut Truth, id: u64) {
     truth.terms.insert(id, term(&room.disks[&id]));
 }
 
-/// After a step of this member.
+/// Checks the invariants after a step of this member.
 pub(super) fn check(room: &Room, truth: &mut Truth, id: u64) {
     let engine = &room.members[&id].engine;
     let (status, core) = (engine.status(), &engine.core);
@@ -47,7 +46,7 @@ pub(super) fn check(room: &Room, truth: &mut Truth, id: u64) {
         assert_eq!(*first, known, "R3: entry {key:?} at {id}");
         before = entry.term;
     }
-    // R5, by indexes: what is committed is the same everywhere.
+    // R5, by index: committed entries are the same on all members.
     for index in base.max(1)..=status.committed {
         let term = core.log.term(index).expect("it is in memory, or the base");
         let seen = truth.committed.entry(index).or_insert((term, status.term));
@@ -71,7 +70,7 @@ fn check_leader(room: &Room, truth: &mut Truth, id: u64, led: u64) {
             assert_eq!(has, Some(*of), "R4: {id} leads term {led} without entry {index}");
         }
     }
-    // R9: a quorum has it on its disks.
+    // R9: the entry is durable on a quorum.
     let committed = core.log.committed();
     let Some(of) = core.log.term(committed).filter(|of| *of == led) else { return };
     // At the moment of the decision, by the configuration that is in force then.
@@ -84,7 +83,7 @@ fn check_leader(room: &Room, truth: &mut Truth, id: u64, led: u64) {
     assert!(is_durable, "R9: {committed} of term {of} is committed at {id}, not durable");
 }
 
-/// R14: what a message says of its sender's disk is so.
+/// R14: a message's claims about its sender's disk are true.
 pub(super) fn check_sent(room: &Room, (from, to): (u64, Option<u64>), message: &Message) {
     let disk = &room.disks[&from];
     let durable = term(disk);

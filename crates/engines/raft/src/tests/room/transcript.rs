@@ -1,4 +1,4 @@
-//! What records and messages say, in the words of Raft.
+//! Formats Raft's records and messages for transcripts.
 
 use crate::frames::Message;
 use crate::log::{Entry, Payload};
@@ -29,7 +29,7 @@ pub(super) fn recorded(record: &Record) -> String {
     }
 }
 
-/// What a message says, if it is worth a line.
+/// The transcript line of a message; `None` if it is omitted.
 pub(super) fn said(message: &Message) -> Option<String> {
     Some(match message {
         Message::Greeting(..)

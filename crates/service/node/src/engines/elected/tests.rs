@@ -12,7 +12,7 @@ use tree::{CONFIG_PATH, Tree};
 use wire::Txn;
 use wire::quorum::Membership;
 
-/// Three members on hosts that begin with this, as of this version.
+/// Three members on hosts with this prefix, at this version.
 fn members(hosts: &str, version: i64) -> Membership {
     let line = |id| format!("server.{id}={hosts}{id}:1:2:participant;0.0.0.0:3\n");
     let lines: String = (1..=3).map(line).collect();
@@ -40,7 +40,7 @@ struct Started {
 }
 
 impl Kept {
-    /// `version` is that of the last change while it ran; 0 if there was none.
+    /// `version` is that of the last dynamic reconfiguration; 0 if there was none.
     fn new(version: i64) -> Kept {
         let mut tree = Tree::new(CONFIG);
         let membership = members("old", version);
@@ -111,8 +111,8 @@ impl Started {
         self.addresses()
     }
 
-    /// Of each member that is elsewhere by the file: its id, both addresses, and whether the file's
-    /// counts.
+    /// For each member whose address in the file differs: its id, both addresses, and whether the
+    /// file's is used.
     fn told(&self) -> Vec<(NodeId, String, String, bool)> {
         let told = |output: &Output| {
             let Output::Trace(Event::Ensemble(event)) = output else { return None };
@@ -130,7 +130,7 @@ impl Started {
 
 #[test]
 fn members_that_have_all_moved_find_each_other_by_their_files() {
-    // Whether changes while they run are allowed or not, and whether there was one before.
+    // With and without dynamic reconfiguration, and with and without an earlier change.
     for (changed, is_static) in [(0, true), (0, false), (5, true), (5, false)] {
         let kept = Kept::new(changed);
         let version = if is_static { 0 } else { changed };
@@ -145,7 +145,7 @@ fn members_that_have_all_moved_find_each_other_by_their_files() {
 }
 
 #[test]
-fn a_file_that_is_older_than_the_last_change_does_not_count_and_that_is_said() {
+fn a_file_older_than_the_last_change_is_ignored_and_reported() {
     let kept = Kept::new(5);
     let started = kept.start(members("new", 4), false);
     assert_eq!(started.addresses(), ["old2:1", "old3:1"]);
@@ -156,7 +156,7 @@ fn a_file_that_is_older_than_the_last_change_does_not_count_and_that_is_said() {
 }
 
 #[test]
-fn a_change_while_they_run_counts_from_its_delivery_on_unless_files_alone_count() {
+fn a_dynamic_change_applies_from_its_delivery_unless_files_are_static() {
     for (is_static, then) in [(false, ["later2:1", "later3:1"]), (true, ["new2:1", "new3:1"])] {
         let kept = Kept::new(0);
         let mut started = kept.start(members("new", 0), is_static);
@@ -174,7 +174,7 @@ fn a_change_while_they_run_counts_from_its_delivery_on_unless_files_alone_count(
 }
 
 #[test]
-fn who_votes_is_the_word_of_the_journal() {
+fn the_journal_determines_the_voters() {
     let kept = Kept::new(5);
     let text = members("new", 5).to_string().replace("server.3", "server.4");
     let started = kept.start(Membership::of_text(text.as_bytes(), true).unwrap(), true);

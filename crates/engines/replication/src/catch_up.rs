@@ -1,0 +1,62 @@
+//! How far a follower's service must have applied the log before it may serve.
+//!
+//! Snapshots are fuzzy: they are written while further entries are applied, and may contain only
+//! some of those. The state is consistent only once all of them are applied.
+
+use base::Zxid;
+
+/// The catch-up target. After a snapshot it passes through `Fetched`, `Asked` and `At`; after
+/// `Refused` the next heartbeat returns it to `Fetched`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub(crate) enum CatchUp {
+    /// The state is this member's own, and the leader has not sent a commit index yet. The first
+    /// one is sufficient, because the state contains only committed entries.
+    #[default]
+    Unknown,
+    /// Up to this index.
+    From(u64),
+    /// The leader's snapshot is installed. The follower must request the current commit position,
+    /// because earlier ones may precede the end of the snapshot.
+    Fetched,
+    /// The request with this number is in flight.
+    Asked(u64),
+    /// The leader refused the request. It is retried after the next heartbeat.
+    Refused,
+    /// Up to this zxid.
+    At(Zxid),
+}
+
+impl CatchUp {
+    /// Records a commit index from the leader.
+    #[inline]
+    pub(crate) fn note_commit(&mut self, commit: u64) {
+        if *self == CatchUp::Unknown {
+            *self = CatchUp::From(commit);
+        }
+    }
+
+    /// Records a heartbeat, after which a refused request is retried.
+    pub(crate) fn heartbeat(&mut self) {
+        if *self == CatchUp::Refused {
+            *self = CatchUp::Fetched;
+        }
+    }
+
+    /// Records the leader's response if it matches the pending request. Returns whether it did.
+    pub(crate) fn answered(&mut self, number: u64, at: Option<Zxid>) -> bool {
+        let is_it = *self == CatchUp::Asked(number);
+        if is_it {
+            *self = at.map_or(CatchUp::Refused, CatchUp::At);
+        }
+        is_it
+    }
+
+    /// Whether a member that has delivered everything up to here may serve.
+    pub(crate) fn is_reached(&self, committed: u64, committed_at: Zxid) -> bool {
+        match self {
+            CatchUp::From(from) => *from <= committed,
+            CatchUp::At(place) => *place <= committed_at,
+            CatchUp::Unknown | CatchUp::Fetched | CatchUp::Asked(_) | CatchUp::Refused => false,
+        }
+    }
+}
