@@ -1,13 +1,13 @@
-//! Follows this member's admission ([`replication::Admission`]), and handles the notes of other members.
+//! Reacts to changes of admission ([`replication::Admission`]) and handles the notes of peers.
 
 use crate::ballot::Ballot;
 use crate::engine::{Bad, Paxos, Role};
 use base::{NodeId, Time};
-use broadcast::{LinkId, Output, View};
+use broadcast::{LinkId, Output};
 use replication::Note;
 
 impl Paxos {
-    /// Follows a change of this member's admission, or of a connected member's.
+    /// Reacts to a change in the admission of this member or of a connected peer.
     pub(crate) fn review_admission(&mut self, now: Time, out: &mut Vec<Output>) {
         let core = &mut self.core;
         core.links.review(&core.log.members().1.configuration, now, &mut core.journal, out);
@@ -16,12 +16,12 @@ impl Paxos {
             Role::Leading(leader) if core.votes() => leader.reviews_votes = true,
             Role::Leading(_) => self.step_down("this member has lost its vote".to_owned(), out),
             Role::Preparing(_) if !core.votes() => self.become_follower(out),
-            Role::Following(_) | Role::Preparing(_) | Role::Silent => {}
+            Role::Following | Role::Preparing(_) | Role::Silent => {}
         }
     }
 
-    /// Tells a new leader the last chosen value, which it must have too.
-    pub(crate) fn tell_last_chosen(&mut self, link: LinkId, out: &mut Vec<Output>) {
+    /// Sends a new leader the last chosen value, so that it can detect divergence.
+    pub(crate) fn send_last_chosen(&mut self, link: LinkId, out: &mut Vec<Output>) {
         let index = self.core.log.chosen();
         if let Some(Ballot { round, node }) = self.core.log.proposer_of(index) {
             let note =
@@ -32,15 +32,14 @@ impl Paxos {
 
     /// # Errors
     /// If this member has diverged from its leader.
-    pub(crate) fn note_came(
+    pub(crate) fn note_received(
         &mut self,
         link: LinkId,
         note: Note,
         out: &mut Vec<Output>,
     ) -> Result<(), Bad> {
         let core = &mut self.core;
-        let is_leaders = matches!(&self.role,
-            Role::Following(follower) if follower.leader.is_some_and(|(_, on)| on == link));
+        let is_leaders = core.service.follows(link);
         match (note, &self.role) {
             (Note::Readmission { period }, _) if is_leaders && period == core.promised.round => {
                 core.links.readmit(&mut core.journal, out);
@@ -52,7 +51,7 @@ impl Paxos {
                 core.links.send_note(link, Note::Diverged { index }, out);
             }
             (Note::Diverged { index }, _) if is_leaders => {
-                core.say(View::WithoutQuorum, out);
+                core.service.suspend(out);
                 return Err(replication::diverged(index, core.log.place().at, out));
             }
             (Note::Readmission { .. } | Note::Decided { .. } | Note::Diverged { .. }, _) => {}

@@ -1,47 +1,48 @@
-//! The engine: takes one input after the other, and leads it to the role that this member has.
+//! The engine: dispatches each input to the member's current role.
 //!
-//! After each input everything is settled that can follow from it: an election is won, entries are
-//! committed, followers are served, acknowledgements leave. So no handler needs to know what else
-//! its change makes possible.
+//! After each input the `settle_*` methods perform all work that has become possible: winning an
+//! election, committing, replicating and acknowledging. Handlers therefore need not know the
+//! consequences of their changes.
 
 use crate::candidate::{Campaign, Candidate, Claim};
 use crate::config::{Config, Durable};
-use crate::core::{Core, Timer, tell};
+use crate::core::{Core, Timer};
 use crate::follower::{Append, Bad, Follower};
 use crate::frames::Message;
-use crate::leader::{Asker, Leader};
+use crate::leader::Leader;
 use crate::snapshot::Snapshot;
 use base::{Machine, NodeId, Rng, Time};
 use broadcast::{Addresses, Engine, Input, LinkId, Log, Output, View};
 use bytes::Bytes;
-use replication::{Admission, Corrupt, Next, PEERS, Persisted};
+use replication::{
+    Admission, Corrupt, LISTEN_RETRY, Next, PEERS, Persisted, ReadIndex, Reader, emit,
+};
 use std::collections::BTreeMap;
-use std::time::Duration;
 use trace::Ensemble as Event;
 
-/// The engine of one member. [The crate's page](crate) says how to host it.
+/// The engine of one member. The [crate documentation](crate) explains how to host it.
 #[derive(Clone, Debug, Hash)]
 pub struct Raft {
     pub(crate) core: Core,
     pub(crate) role: Role,
 }
 
-/// The role of a member, with what only that role knows.
+/// A member's role, with the state that only this role has.
 #[derive(Clone, Debug, Hash)]
 pub(crate) enum Role {
     Follower(Follower),
     Candidate(Candidate),
     Leader(Box<Leader>),
-    /// The disk has failed. This member takes part in nothing until it is started again.
+    /// The disk has failed. The member is inactive until it is restarted.
     Silent,
 }
 
 impl Raft {
-    /// Starts a member from what is on its disk, as a follower that does not know a leader yet. A
-    /// new member starts from [`Durable::default`].
+    /// Starts a member from its durable state, as a follower without a leader. A new member starts
+    /// from [`Durable::default`].
     ///
     /// # Errors
-    /// If the log has a gap, or something in it cannot be read.
+    /// If the log has a gap or cannot be decoded.
     pub fn recover(
         config: Config,
         durable: Durable,
@@ -52,14 +53,12 @@ impl Raft {
         Raft::recover_at(config, durable, BTreeMap::new(), rng, now, out)
     }
 
-    /// As [`Raft::recover`], but members are dialled at these addresses, and not at those in the
-    /// log.
+    /// Like [`Raft::recover`], but `addresses` override the members' addresses in the log.
     ///
-    /// The log keeps the addresses that members had when it was written. If all members have moved
-    /// since, for example to a new network, they could not find each other by the log, and so could
-    /// not agree on an entry with the new addresses either. Addresses decide nothing else: who
-    /// votes is taken from the log alone. A member that is not in `addresses` is dialled where the
-    /// log says.
+    /// The log holds the addresses that members had when it was written. If all members have since
+    /// moved, for example to a new network, they can neither reach each other nor commit an entry
+    /// with the new addresses. The set of voters is still taken from the log alone, as is the
+    /// address of any member missing from `addresses`.
     ///
     /// # Errors
     /// As for [`Raft::recover`].
@@ -76,8 +75,8 @@ impl Raft {
         Ok(Raft::begin(core.map_err(Corrupt)?, addresses, now, out))
     }
 
-    /// As [`Raft::recover_at`], for a host that gives back every register of the journal. The
-    /// ensemble then has an identity, and a member with an empty disk votes only if that is safe.
+    /// Like [`Raft::recover_at`], for a host that passes back every journal register. The ensemble
+    /// then has an identity, and a member with an empty disk votes only if that is safe.
     ///
     /// # Errors
     /// As for [`Raft::recover`].
@@ -112,19 +111,19 @@ impl Raft {
         raft
     }
 
-    /// Dials all members where the log says from now on. To be called when an entry has named their
-    /// addresses that is newer than what [`Raft::recover_at`] was given.
+    /// Uses the addresses in the log from now on. Call it when an entry has set newer addresses
+    /// than those passed to [`Raft::recover_at`].
     pub fn follow_addresses_of_log(&mut self) {
         self.core.links.addresses.clear();
     }
 
-    /// Replaces the source of randomness. For hosts that explore every schedule, and so must decide
-    /// themselves what is drawn.
+    /// Replaces the source of randomness, for hosts that explore every schedule and must control
+    /// each draw.
     pub fn reseed(&mut self, rng: Rng) {
         self.core.rng = rng;
     }
 
-    /// Becomes a follower in the same term, of no leader yet.
+    /// Becomes a follower without a leader, in the same term.
     pub(crate) fn become_follower(&mut self, now: Time, out: &mut Vec<Output>) {
         let core = &mut self.core;
         if matches!(self.role, Role::Leader(_)) {
@@ -132,30 +131,26 @@ impl Raft {
             core.timers.clear(Timer::Heartbeat);
             core.timers.clear(Timer::Transfer);
         }
-        core.say(View::WithoutQuorum, out);
-        if core.fetching.is_none() {
+        core.service.reset(out);
+        if !core.fetching.is_active() {
             core.reset_election(now);
         }
         self.role = Role::Follower(Follower::default());
     }
 
-    /// Becomes a follower in a later term, of no leader yet.
+    /// Becomes a follower without a leader, in a later term.
     pub(crate) fn become_follower_in(&mut self, term: u64, now: Time, out: &mut Vec<Output>) {
         let reason = format!("term {term} has begun");
-        match &self.role {
-            Role::Leader(_) => {
-                tell(Event::SteppedDown { epoch: self.core.term.cast_signed(), reason }, out);
-            }
-            Role::Follower(Follower { leader: Some((leader, _)), .. }) => {
-                tell(Event::LeaderLost { leader: *leader, reason }, out);
-            }
-            Role::Follower(_) | Role::Candidate(_) | Role::Silent => {}
+        if let Role::Leader(_) = &self.role {
+            emit(Event::SteppedDown { epoch: self.core.term.cast_signed(), reason }, out);
+        } else {
+            self.core.service.report_leader_lost(reason, out);
         }
         self.core.enter_term(term, out);
         self.become_follower(now, out);
     }
 
-    /// Handles every message that is complete with these bytes.
+    /// Handles every message that these bytes complete.
     pub(crate) fn received(
         &mut self,
         link: LinkId,
@@ -163,7 +158,7 @@ impl Raft {
         now: Time,
         out: &mut Vec<Output>,
     ) {
-        self.fetch_goes_on(link, now);
+        self.core.fetching.progressed(link, now);
         self.core.links.push(link, bytes);
         loop {
             let result = match self.core.links.next(link, now, &mut self.core.journal, out) {
@@ -176,14 +171,14 @@ impl Raft {
                 }
                 Next::Greeted => {
                     self.review_admission(now, out);
-                    self.look_at_links(now, out);
+                    self.check_links(now, out);
                     Ok(())
                 }
                 Next::Changed => {
                     self.review_admission(now, out);
                     Ok(())
                 }
-                Next::Note(note) => self.note_came(link, note, out),
+                Next::Note(note) => self.note_received(link, note, out),
                 Next::Bad(reason) => Err(reason),
             };
             if let Err(reason) = result {
@@ -192,7 +187,7 @@ impl Raft {
         }
     }
 
-    /// Closes a connection because of what came on it, or did not come.
+    /// Closes a connection after a protocol error or a timeout.
     pub(crate) fn refuse(
         &mut self,
         link: LinkId,
@@ -200,10 +195,7 @@ impl Raft {
         now: Time,
         out: &mut Vec<Output>,
     ) {
-        self.core.links.flush(link, out);
-        out.push(Output::Close { link });
-        let peer = self.core.links.node(link);
-        tell(Event::LinkRefused { link: link.0, peer, reason: reason.clone() }, out);
+        self.core.links.refuse(link, reason.clone(), out);
         self.link_down(link, reason, now, out);
     }
 
@@ -214,7 +206,7 @@ impl Raft {
         {
             progress.reconnected(last);
         }
-        self.ask_late(node, link, out);
+        self.request_late_vote(node, link, out);
     }
 
     fn link_down(&mut self, link: LinkId, reason: String, now: Time, out: &mut Vec<Output>) {
@@ -225,26 +217,24 @@ impl Raft {
             && let Some(progress) = leader.peers.get_mut(&node)
         {
             progress.disconnected();
-            tell(Event::LearnerLost { learner: node, reason: reason.clone() }, out);
+            emit(Event::LearnerLost { learner: node, reason: reason.clone() }, out);
         }
-        self.look_at_leader(reason, now, out);
+        self.check_leader_link(reason, now, out);
     }
 
-    /// A member has connected anew, which closed its earlier connections: the leader's may be among
-    /// them, or the one on which a state was coming.
-    fn look_at_links(&mut self, now: Time, out: &mut Vec<Output>) {
-        if let Some(link) = self.core.fetching.as_ref().map(|fetching| fetching.link())
+    /// A peer has reconnected, which closed its earlier connections. These may include the leader's
+    /// connection or that of an incoming snapshot.
+    fn check_links(&mut self, now: Time, out: &mut Vec<Output>) {
+        if let Some(link) = self.core.fetching.link()
             && !self.core.links.is_ready(link)
         {
             self.fetch_lost(link, now);
         }
-        self.look_at_leader("it connected again".to_owned(), now, out);
+        self.check_leader_link("the peer reconnected".to_owned(), now, out);
     }
 
-    fn look_at_leader(&mut self, reason: String, now: Time, out: &mut Vec<Output>) {
-        if let Role::Follower(Follower { leader: Some((_, link)), .. }) = &self.role
-            && !self.core.links.is_ready(*link)
-        {
+    fn check_leader_link(&mut self, reason: String, now: Time, out: &mut Vec<Output>) {
+        if self.core.service.leader().is_some_and(|(_, link)| !self.core.links.is_ready(link)) {
             self.leader_lost(reason, now, out);
         }
     }
@@ -261,8 +251,8 @@ impl Raft {
         if !self.is_of_this_term(&message, link, now, out)? {
             return Ok(());
         }
-        if self.speaks_for_leader(&message) {
-            self.hear_leader(from, link, now, out)?;
+        if message.is_from_leader() {
+            self.leader_contacted(from, link, now, out)?;
         }
         match message {
             Message::Vote { term, last_index, last_term, pre, transfer } => {
@@ -284,53 +274,35 @@ impl Raft {
             Message::HeartbeatResponse { round, .. } => self.heartbeat_answered(from, round, now),
             Message::Commit { commit, .. } => self.commit_upto(commit, out),
             Message::Snapshot { history, index, index_term: term, at, configuration, .. } => {
-                let snapshot = Snapshot { history, index, term, at, configuration };
-                self.fetch(link, snapshot, now, out)?;
+                let snapshot = Snapshot { index, term, at, configuration };
+                self.fetch(link, (history, snapshot), now, out)?;
             }
             Message::TimeoutNow { .. } => {
                 if self.may_campaign() {
                     self.campaign(Campaign::Transfer, now, out);
                 }
             }
-            Message::Read { number, level } => {
-                self.read(Asker::There(link, number), level, now, out);
+            Message::Read(ReadIndex::Request { number, level }) => {
+                self.read(Reader::Remote(link, number), level, now, out);
             }
-            Message::ReadResponse { number, at } => self.read_answered(link, number, at, out),
-            Message::Forward { letter, .. } => self.letter_came(from, link, letter, out),
-            Message::Touch { letter, .. } => self.touched(from, link, letter, out),
-            Message::Answer { behind, letter, .. } => self.answered(behind, letter, out),
-            Message::Hello { .. } | Message::Welcome { .. } => {
-                unreachable!("the connections greet by themselves")
+            Message::Read(ReadIndex::Response { number, at }) => {
+                self.core.service.read_answered(link, number, at, out);
             }
+            Message::Forward { letter, .. } => self.forwarded(from, link, letter, out),
+            Message::Touch { letter, .. } => self.core.service.touched(from, link, letter, out),
+            Message::Answer { behind, letter, .. } => {
+                self.core.service.queue_answer(behind, letter);
+                self.core.service.release_answers(self.core.log.committed(), out);
+            }
+            Message::Greeting(..) => unreachable!("`Links` handles greetings"),
         }
         Ok(())
     }
 
-    fn speaks_for_leader(&self, message: &Message) -> bool {
-        match message {
-            Message::Append { .. }
-            | Message::Heartbeat { .. }
-            | Message::Commit { .. }
-            | Message::Snapshot { .. }
-            | Message::TimeoutNow { .. } => true,
-            Message::Hello { .. }
-            | Message::Welcome { .. }
-            | Message::Vote { .. }
-            | Message::VoteResponse { .. }
-            | Message::AppendResponse { .. }
-            | Message::HeartbeatResponse { .. }
-            | Message::Read { .. }
-            | Message::ReadResponse { .. }
-            | Message::Forward { .. }
-            | Message::Answer { .. }
-            | Message::Touch { .. } => false,
-        }
-    }
-
-    /// The rule of terms, which goes before everything else: says whether the message counts.
+    /// Applies the term rules before any other handling. Returns whether to process the message.
     ///
-    /// A later term makes this member a follower in that term. A message of an earlier term does
-    /// not count; a leader that sent it is told the current term.
+    /// A later term makes this member a follower in that term. A message of an earlier term is
+    /// dropped; if a leader sent it, the response carries the current term.
     fn is_of_this_term(
         &mut self,
         message: &Message,
@@ -341,7 +313,7 @@ impl Raft {
         let Some(term) = message.term() else { return Ok(true) };
         let is_vote = matches!(message, Message::Vote { .. } | Message::VoteResponse { .. });
         if is_vote {
-            return Ok(true); // a vote must not end a leadership that works: see `vote_asked`
+            return Ok(true); // a vote must not depose a healthy leader: see `vote_asked`
         }
         if term > self.core.term {
             self.become_follower_in(term, now, out);
@@ -350,9 +322,9 @@ impl Raft {
             return Ok(true);
         }
         if let Message::Snapshot { .. } = message {
-            return Err(format!("term {term} is over: {} has begun", self.core.term));
+            return Err(format!("term {term} is stale, the current term is {}", self.core.term));
         }
-        if self.speaks_for_leader(message) {
+        if message.is_from_leader() {
             let (term, index) = (self.core.term, 0);
             let message = Message::AppendResponse { term, index, hint: Some((0, 0)) };
             let after = self.core.hard;
@@ -375,35 +347,43 @@ impl Raft {
             }
         }
         for link in self.core.links.silent(now) {
-            self.refuse(link, "it did not say whose it is".to_owned(), now, out);
+            self.refuse(link, "the handshake timed out".to_owned(), now, out);
         }
         self.review_admission(now, out);
         self.core.redial(now, out);
     }
 
-    /// Takes part in nothing more: after a failed write nobody knows what is on the disk.
+    /// Stops all activity, because the content of the disk is unknown after a failed write.
     fn disk_failed(&mut self, out: &mut Vec<Output>) {
         self.role = Role::Silent;
         self.core.links.end(out);
-        self.core.say(View::Silent, out);
+        self.core.service.fail(out);
     }
 
-    fn hear(&mut self, now: Time, input: Input, out: &mut Vec<Output>) {
+    fn dispatch(&mut self, now: Time, input: Input, out: &mut Vec<Output>) {
         match input {
             Input::TimerExpired => self.expired(now, out),
             Input::Proposed(proposals) => self.propose(proposals, out),
             Input::ReadRequested { context, level } => {
-                self.read(Asker::Here(context), level, now, out);
+                self.read(Reader::Local(context), level, now, out);
             }
             Input::TransferRequested { to } => self.transfer(to, now, out),
-            Input::Forward { letter } => self.forward(letter, out),
+            Input::Forward { letter } => {
+                let term = self.core.term;
+                self.core.send_to_primary(&Message::Forward { term, letter }, out);
+            }
             Input::Answer { to, letter } => self.answer(to, letter, out),
-            Input::Heartbeat { link, letter } => self.touch(link, letter, out),
+            Input::Heartbeat { link, letter } => {
+                if self.core.service.follows(link) {
+                    let term = self.core.term;
+                    self.core.send_to_primary(&Message::Touch { term, letter }, out);
+                }
+            }
             Input::LinkUp { link, .. } => self.core.links.up::<Message>(link, now, out),
             Input::LinkDown { link, reason } => self.link_down(link, reason, now, out),
             Input::Received { link, bytes } => self.received(link, bytes, now, out),
             Input::ListenFailed { reason, .. } => {
-                tell(Event::ListenFailed { port: "peers", reason }, out);
+                emit(Event::ListenFailed { port: "peers", reason }, out);
                 self.core.timers.set(Timer::Listen, now + LISTEN_RETRY);
             }
             Input::Durable { upto } => {
@@ -413,15 +393,15 @@ impl Raft {
             Input::Checkpointed { at } => {
                 self.core.log.checkpointed(at, &mut self.core.journal, out);
             }
-            Input::SnapshotReceived { link } => self.snapshot_received(link),
+            Input::SnapshotReceived { link } => self.core.fetching.complete(link),
             Input::SnapshotInstalled { link, rest, .. } => {
                 self.snapshot_installed(link, rest, now, out);
             }
             Input::SnapshotRefused { link, reason } => {
                 self.snapshot_refused(link, reason, now, out);
             }
-            // Raft never asks for these. The state holds only what is committed, so it never goes
-            // back; and followers are served from memory, or with the state.
+            // Raft never requests these. The state holds only committed entries and is never rolled
+            // back, and followers are served from memory or by snapshot.
             Input::ResetDone { .. } | Input::ResetFailed { .. } | Input::LogRead { .. } => {}
         }
     }
@@ -436,7 +416,7 @@ impl Machine for Raft {
             return replication::decline(input, out);
         }
         self.core.links.history = self.core.history();
-        self.hear(now, input, out);
+        self.dispatch(now, input, out);
         self.settle_candidate(now, out);
         self.settle_leader(now, out);
         self.settle_follower(out);
@@ -464,6 +444,3 @@ impl Engine for Raft {
         reads: broadcast::Reads::QuorumRound,
     };
 }
-
-/// How long to wait before a port is tried again that could not be opened.
-const LISTEN_RETRY: Duration = Duration::from_secs(1);

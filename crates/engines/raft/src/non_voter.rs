@@ -1,16 +1,15 @@
-//! Members that may not stand for election: learners, members that were removed or are still to be
+//! Members that may not stand for election: learners, removed members, members that are still to be
 //! added, and members that have lost their disk.
 //!
-//! They follow like any other. When a candidate asks them, they vote, for it may know of a later
-//! configuration in which their vote counts. The vote of a lost member counts only after the leader
+//! They follow like any other member. They also grant votes, because the candidate may know a later
+//! configuration in which they are voters. The vote of a lost member counts only after the leader
 //! has readmitted it (`leader::readmission`).
 
 use crate::candidate::Campaign;
-use crate::core::tell;
 use crate::engine::{Raft, Role};
+use crate::follower::Follower;
 use base::Time;
-use broadcast::{Output, View};
-use trace::Ensemble as Event;
+use broadcast::Output;
 
 impl Raft {
     /// Whether this member may stand for election: it is a voter, has not lost its disk, and is
@@ -24,28 +23,26 @@ impl Raft {
         let (index, now) = log.configuration();
         let voted = || index > log.committed() && log.configuration_at(index - 1).is_voter(me);
         let votes = now.is_voter(me) || voted();
-        votes && self.core.votes && self.core.fetching.is_none()
+        votes && self.core.votes && !self.core.fetching.is_active()
     }
 
-    /// No leader was heard, or no election was won, within the election timeout.
+    /// Handles an election timeout: the leader was silent, or the campaign did not succeed.
     pub(crate) fn election_due(&mut self, now: Time, out: &mut Vec<Output>) {
         match &mut self.role {
             Role::Leader(_) | Role::Silent => return,
             Role::Follower(follower) => {
-                if let Some((leader, _)) = follower.leader {
-                    tell(Event::LeaderLost { leader, reason: "it says nothing".to_owned() }, out);
-                }
-                follower.leader_lost();
+                *follower = Follower::default();
+                self.core.service.report_leader_lost("the leader timed out".to_owned(), out);
             }
             Role::Candidate(_) => {}
         }
-        self.search_goes_on(now, out);
+        self.continue_search(now, out);
         if self.may_campaign() {
             let pre = self.core.config.pre_vote;
             return self.campaign(if pre { Campaign::Pre } else { Campaign::Real }, now, out);
         }
-        self.core.heard = None;
-        self.core.say(View::WithoutQuorum, out);
+        self.core.last_contact = None;
+        self.core.service.reset(out);
         self.core.reset_election(now);
     }
 }

@@ -1,10 +1,10 @@
-//! Numbers the records of a member's journal.
+//! The sequence numbers of a member's journal, and the register that names its history.
 
 use base::Lsn;
 use broadcast::{Output, Record};
 
-/// Numbers the records of this member's journal, from 1, and knows up to which they are durable.
-/// The host makes them durable in their order.
+/// Numbers the journal records from 1 and tracks which are durable. The host makes them durable in
+/// order.
 #[derive(Clone, Copy, Debug, Default, Hash)]
 pub struct Persisted {
     /// The last record that was given to the host.
@@ -20,5 +20,34 @@ impl Persisted {
         self.lsn = Lsn(self.lsn.0 + 1);
         out.push(Output::Persist { lsn: self.lsn, record });
         self.lsn
+    }
+
+    /// Has the host write a register.
+    pub fn set(&mut self, name: &'static str, value: u64, out: &mut Vec<Output>) -> Lsn {
+        self.persist(Record::Register { name, value: value.cast_signed() }, out)
+    }
+}
+
+/// Identifies the imported state that a log began with; 0 if the log began empty.
+#[derive(Clone, Copy, Debug, Hash)]
+pub struct History(pub u64);
+
+impl History {
+    /// The register that stores the history.
+    pub const REGISTER: &str = "history";
+
+    /// The value of [`Greeting::history`](crate::Greeting::history) for a log that ends at `last`.
+    #[must_use]
+    #[inline]
+    pub fn announced(self, last: u64) -> u64 {
+        if self.0 == 0 { u64::from(last > 0) } else { self.0 }
+    }
+
+    /// Permanently adopts the history that the sender of a snapshot has announced.
+    pub fn adopt(&mut self, history: u64, journal: &mut Persisted, out: &mut Vec<Output>) {
+        if history > 1 && self.0 != history {
+            self.0 = history;
+            journal.set(History::REGISTER, history, out);
+        }
     }
 }

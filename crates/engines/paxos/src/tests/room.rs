@@ -1,9 +1,8 @@
-//! Multi-Paxos in a room: what the crate `room` must know of it.
+//! Adapts Multi-Paxos to the cluster harness.
 
 mod check;
 mod transcript;
 
-use crate::frames::messages;
 use crate::message::Message;
 use crate::{
     Ballot, CHOSEN, Config, Configuration, Durable, HISTORY, Lease, Limits, NODE, Paxos, ROUND,
@@ -15,13 +14,13 @@ use base::{NodeId, Rng, Time};
 use broadcast::{Channel, Item, Output, Record};
 use bytes::Bytes;
 use check::Truth;
-use replication::Message as _;
+use replication::{Greeting, Message as _};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 pub(super) type Room = ::room::Room<Setup>;
 
-/// What all members are told at their start.
+/// The configuration that all members start with.
 #[derive(Clone, Debug)]
 pub(super) struct Setup {
     pub(super) initial: Configuration,
@@ -87,7 +86,7 @@ impl Protocol for Setup {
             recent_entries: *rng.pick(&[1, 4, 1000]),
             ..Limits::default()
         };
-        // All clocks in a room are one.
+        // All members of the harness share one clock.
         self.lease = rng.one_in(4).then_some(Lease { drift_percent: 10 });
         let voters = self.initial.voters().count() as u64;
         self.accept = if rng.one_in(3) { rng.between(1, voters) as u16 } else { 0 };
@@ -103,7 +102,7 @@ impl Protocol for Setup {
     fn describe(Paxos { core, role }: &Paxos) -> String {
         let (promised, last, chosen) = (core.promised, core.log.last(), core.log.chosen());
         let (fetching, now) = (&core.fetching, core.log.members());
-        format!("{promised} {last} {chosen} {:?} {fetching:?} {role:?} {now:?}", core.view())
+        format!("{promised} {last} {chosen} {:?} {fetching:?} {role:?} {now:?}", core.service)
     }
 
     fn period(engine: &Paxos) -> u64 {
@@ -141,11 +140,11 @@ impl Protocol for Setup {
     }
 
     fn frame(message: &Message) -> Item {
-        frame(message)
+        message.to_frame()
     }
 
     fn messages(frames: &Bytes) -> Vec<Message> {
-        messages(frames)
+        Message::decode_all(frames)
     }
 
     fn show(frames: &Bytes) -> String {
@@ -153,11 +152,10 @@ impl Protocol for Setup {
     }
 
     fn greeting(from: NodeId, to: Option<NodeId>) -> Message {
-        let (version, cluster, history) = (Message::VERSION, CLUSTER, 0);
-        match to {
-            Some(to) => Message::Hello { version, cluster, history, from, to },
-            None => Message::Welcome { version, cluster, history, from },
-        }
+        Message::Greeting(
+            Greeting { version: Message::VERSION, cluster: CLUSTER, history: 0, from },
+            to,
+        )
     }
 
     fn said(message: &Message) -> Option<String> {
@@ -169,7 +167,7 @@ impl Protocol for Setup {
     }
 }
 
-/// What a disk holds, as a member finds it at its start.
+/// The durable state that a member recovers from this disk.
 pub(super) fn durable(disk: &Disk) -> Durable {
     Durable {
         round: disk.register(ROUND),
@@ -183,23 +181,16 @@ pub(super) fn durable(disk: &Disk) -> Durable {
     }
 }
 
-/// The ballot that a disk holds the promise of.
+/// The ballot whose promise is on this disk.
 fn promised(disk: &Disk) -> Ballot {
     let [round, node] = [ROUND, NODE].map(|name| disk.register(name).cast_unsigned());
     Ballot { round, node: NodeId(node) }
 }
 
-/// These voters and learners, at the addresses that the room knows.
+/// A configuration of these voters and learners, at the harness's addresses.
 pub(super) fn members(voters: &[u64], learners: &[u64]) -> Configuration {
     let member = |id: &u64| (NodeId(*id), [::room::address(*id)].into());
     Configuration::new(voters.iter().map(member), learners.iter().map(member)).expect("good")
-}
-
-/// A message as a frame.
-pub(super) fn frame(message: &Message) -> Item {
-    let mut bytes = Vec::new();
-    message.put(&mut bytes);
-    bytes.into()
 }
 
 pub(super) const CLUSTER: u64 = 0xc1;

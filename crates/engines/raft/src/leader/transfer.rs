@@ -1,9 +1,9 @@
-//! Leadership transfer: the leader hands over to a voter that its service names.
+//! Leadership transfer to a voter that the service names.
 //!
-//! 1. The service is no longer primary, so nothing new is proposed.
-//! 2. When the target has the whole log, it gets `TimeoutNow`, and stands for election at once.
-//! 3. Its new term ends this leadership. If that does not happen within an election timeout, this
-//!    leader goes on, without leases: `TimeoutNow` may still arrive.
+//! 1. The service stops being primary, so nothing new is proposed.
+//! 2. When the target has the whole log, it gets `TimeoutNow` and stands for election immediately.
+//! 3. Its new term ends this leadership. If that does not happen within an election timeout, the
+//!    leader resumes without leases, because `TimeoutNow` may still arrive.
 //!
 //! Source: dissertation, section 3.10.
 
@@ -12,37 +12,21 @@ use crate::core::{Core, Timer};
 use crate::engine::{Raft, Role};
 use crate::frames::Message;
 use base::{Lsn, NodeId, Time};
-use broadcast::{Output, View};
-
-/// A transfer that is under way.
-#[derive(Clone, Copy, Debug, Hash)]
-pub(super) struct Transfer {
-    to: NodeId,
-    /// Whether the target was sent `TimeoutNow`.
-    is_told: bool,
-}
-
-impl Transfer {
-    pub(super) fn node(&self) -> NodeId {
-        self.to
-    }
-}
+use broadcast::Output;
 
 impl Raft {
-    /// Begins to hand over to `to`, as the service asks. Does nothing if that member does not vote
-    /// or is this one.
+    /// Starts a transfer to `to`. Does nothing if the target is this member or not a voter.
     pub(crate) fn transfer(&mut self, to: NodeId, now: Time, out: &mut Vec<Output>) {
         let Role::Leader(leader) = &mut self.role else { return };
         let core = &mut self.core;
         let votes = core.log.configuration().1.voters().any(|voter| voter == to);
-        let is_same = leader.transfer.is_some_and(|transfer| transfer.to == to);
+        let is_same = leader.transfer.target() == Some(to);
         if to == core.me() || !votes || is_same {
             return;
         }
-        leader.transfer = Some(Transfer { to, is_told: false });
-        leader.is_primary = false;
+        leader.transfer.begin(to);
         core.log.forget_contexts();
-        core.say(View::WithoutQuorum, out);
+        core.service.suspend(out);
         core.timers.set(Timer::Transfer, now + core.config.limits.election_timeout);
     }
 
@@ -52,20 +36,18 @@ impl Raft {
             leader.end_transfer(&mut self.core);
         }
     }
-}
 
-impl Raft {
-    /// Closes the connections to all members after a transfer has failed. Messages that their
-    /// services sent meanwhile were dropped, and by the loss of the connection they learn that.
-    pub(super) fn part_if_must(&mut self, now: Time, out: &mut Vec<Output>) {
+    /// Closes the connections to all members after a failed transfer. Requests that their services
+    /// forwarded in the meantime were dropped, and the lost connection makes them detect that.
+    pub(super) fn disconnect_after_failed_transfer(&mut self, now: Time, out: &mut Vec<Output>) {
         let Role::Leader(leader) = &mut self.role else { return };
-        if !std::mem::take(&mut leader.must_part) {
+        if !std::mem::take(&mut leader.must_disconnect) {
             return;
         }
         let nodes: Vec<NodeId> = leader.peers.keys().copied().collect();
         for node in nodes {
             if let Some(link) = self.core.links.to(node) {
-                self.refuse(link, "leadership was not handed over".to_owned(), now, out);
+                self.refuse(link, "the leadership transfer failed".to_owned(), now, out);
             }
         }
     }
@@ -73,20 +55,16 @@ impl Raft {
 
 impl Leader {
     pub(super) fn end_transfer(&mut self, core: &mut Core) {
-        self.transfer = None;
-        self.must_part = true;
+        self.transfer.cancel();
+        self.must_disconnect = true;
         core.timers.clear(Timer::Transfer);
     }
 
     pub(super) fn settle_transfer(&mut self, core: &mut Core, out: &mut Vec<Output>) {
-        let Some(transfer) = self.transfer.as_mut().filter(|transfer| !transfer.is_told) else {
-            return;
-        };
-        let is_level = |matched: u64| matched == core.log.last_index();
-        let Some(link) = core.links.to(transfer.to) else { return };
-        if self.peers.get(&transfer.to).is_some_and(|progress| is_level(progress.matched)) {
-            transfer.is_told = true;
-            self.has_let_go = true;
+        let Some(to) = self.transfer.pending() else { return };
+        let Some(link) = core.links.to(to) else { return };
+        if self.peers.get(&to).is_some_and(|progress| progress.matched == core.log.last_index()) {
+            self.transfer.release(to);
             let message = Message::TimeoutNow { term: core.term };
             core.links.send(link, &message, Lsn::ZERO, out);
         }

@@ -7,7 +7,7 @@ use crate::{Config, Durable, PEERS, Raft};
 use ::room::Disk;
 use base::{Machine, NodeId, Rng, Time};
 use broadcast::{Input, LinkId, Output, ReadLevel, View};
-use replication::Message as _;
+use replication::{Greeting, Message as _};
 
 /// Members that store their identity; none is started.
 pub(super) fn prepared(voters: &[u64]) -> Room {
@@ -25,7 +25,7 @@ pub(super) fn founded(voters: &[u64]) -> Room {
     room
 }
 
-/// Empties a data directory, so that nothing tells the member of its past.
+/// Empties a data directory, so that the member has no record of its past.
 fn wipe(room: &mut Room, id: u64) {
     room.lose_disk(id);
     room.disks.insert(id, Disk::default());
@@ -80,7 +80,7 @@ fn founders_that_saw_different_quorums_elect_a_leader() {
     [(1, 2), (3, 4), (2, 4)].into_iter().for_each(|(one, other)| room.cut(one, other));
     (1..=4).for_each(|id| room.start(id));
     room.run(ms(500));
-    // Member 1 founds with 3 and 4, and member 3 with 1 and 2, but no message of theirs arrives.
+    // Member 1 founds with 3 and 4, and member 3 with 1 and 2, but none of their messages arrive.
     (1..=4).for_each(|id| room.isolate(id));
     room.run(ms(3_000));
     [2, 4].into_iter().for_each(|id| room.restart(id));
@@ -263,7 +263,8 @@ fn a_delayed_greeting_does_not_close_the_connection_that_has_replaced_it() {
     let raft = Raft::recover(config, Durable::default(), Rng::new(1), Time::ZERO, &mut out);
     let (mut raft, mut hello) = (raft.expect("an empty disk is good"), Vec::new());
     let (from, to) = (NodeId(2), NodeId(1));
-    Message::Hello { version: 1, cluster: 1, history: 0, from, to }.put(&mut hello);
+    Message::Greeting(Greeting { version: 1, cluster: 1, history: 0, from }, Some(to))
+        .put(&mut hello);
     let [old, new] = [1, 2].map(LinkId::accepted);
     for link in [old, new] {
         raft.handle(Time::ZERO, Input::LinkUp { link, channel: PEERS }, &mut out);
@@ -285,7 +286,8 @@ fn a_lost_member_gives_no_vote_to_a_candidate_of_an_older_release() {
         let raft = Raft::recover(config, durable, Rng::new(1), Time::ZERO, &mut out);
         let (mut raft, mut hello) = (raft.expect("an empty disk is good"), Vec::new());
         let (from, to, link) = (NodeId(2), NodeId(1), LinkId::accepted(1));
-        Message::Hello { version: 1, cluster: 1, history: 0, from, to }.put(&mut hello);
+        Message::Greeting(Greeting { version: 1, cluster: 1, history: 0, from }, Some(to))
+            .put(&mut hello);
         raft.handle(Time::ZERO, Input::LinkUp { link, channel: PEERS }, &mut out);
         raft.handle(Time::ZERO, Input::Received { link, bytes: hello.into() }, &mut out);
         let claim = Claim { term: 2, last_index: 5, last_term: 1, pre: false, transfer: true };

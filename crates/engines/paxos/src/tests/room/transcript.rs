@@ -1,10 +1,11 @@
-//! What records and messages say, in the words of Paxos.
+//! Formats Paxos's records and messages for transcripts.
 
 use crate::message::Message;
 use crate::run::Run;
 use crate::value::{Payload, Seen};
 use ::room::quoted;
 use broadcast::{Record, Slot, SlotKind};
+use replication::ReadIndex;
 
 pub(super) fn recorded(record: &Record) -> String {
     match record {
@@ -21,20 +22,20 @@ pub(super) fn recorded(record: &Record) -> String {
     }
 }
 
-/// What a message says, if it is worth a line.
+/// The transcript line of a message; `None` if it is omitted.
 pub(super) fn said(message: &Message) -> Option<String> {
     Some(match message {
-        Message::Hello { .. }
-        | Message::Welcome { .. }
+        Message::Greeting(..)
         | Message::ReachBack(_)
         | Message::Led { .. }
         | Message::Touch { .. } => return None,
-        // Who leads is worth a line when it is said first; the heartbeats repeat it.
+        // The first `Lead` is shown; periodic heartbeats only repeat it.
         Message::Lead { beat: true, .. } => return None,
         Message::Reach(reach) if !reach.is_free => return None,
         Message::Reach(reach) => {
-            let hears: Vec<String> = reach.hears.iter().map(|node| node.0.to_string()).collect();
-            format!("Reach: it is free, and hears [{}]", hears.join(" "))
+            let receives_from: Vec<String> =
+                reach.receives_from.iter().map(|node| node.0.to_string()).collect();
+            format!("Reach: it is free, and hears [{}]", receives_from.join(" "))
         }
         Message::Prepare { ballot, wanted, .. } => {
             format!("Prepare {ballot}{}", if *wanted { ", the leader wants it" } else { "" })
@@ -52,9 +53,13 @@ pub(super) fn said(message: &Message) -> Option<String> {
         Message::Chosen { chosen, .. } => format!("Chosen {chosen}"),
         Message::State { begin, .. } => format!("State of slot {}", begin.mark.slot),
         Message::HandOver { ballot } => format!("HandOver {ballot}"),
-        Message::Read { number, .. } => format!("Read {number}"),
-        Message::ReadAnswer { number, at: Some(at) } => format!("ReadAnswer {number} at {at}"),
-        Message::ReadAnswer { number, at: None } => format!("ReadAnswer {number} not here"),
+        Message::Read(ReadIndex::Request { number, .. }) => format!("Read {number}"),
+        Message::Read(ReadIndex::Response { number, at: Some(at) }) => {
+            format!("ReadAnswer {number} at {at}")
+        }
+        Message::Read(ReadIndex::Response { number, at: None }) => {
+            format!("ReadAnswer {number} not here")
+        }
         Message::Forward { .. } => "Forward".to_owned(),
         Message::Answer { .. } => "Answer".to_owned(),
     })
