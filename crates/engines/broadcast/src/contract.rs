@@ -74,7 +74,7 @@ pub struct Channel(pub u8);
 
 impl Channel {
     /// Why a host that has no datagrams refuses such a port.
-    pub const NO_DATAGRAMS: &str = "this server has no port for datagrams";
+    pub const NO_DATAGRAMS: &str = "this server has no datagram port";
 
     /// The `n`th port for datagrams, `n` below 128.
     #[must_use]

@@ -7,7 +7,7 @@ use crate::contract::{Input, Output};
 use base::Machine;
 
 /// How an engine's order comes about.
-#[deprecated(note = "nobody asks for it: see `EngineKind::capabilities`")]
+#[deprecated(note = "unused: see `EngineKind::capabilities`")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Truths {
     /// The name in the configuration.
@@ -43,7 +43,7 @@ pub enum Reads {
 /// A total-order broadcast engine.
 pub trait Engine: Machine<Input = Input, Output = Output> {
     /// What is true of every run of it.
-    #[deprecated(note = "nobody asks for it: see `EngineKind::capabilities`")]
+    #[deprecated(note = "unused: see `EngineKind::capabilities`")]
     const TRUTHS: Truths = Truths {
         name: "",
         primary_order: true,

@@ -149,7 +149,7 @@ impl Circle {
             && stored.len() == self.members.len()
             && [aru.upto].iter().chain(stored).chain(wanted).all(|number| number <= seq);
         if !is_good {
-            return Err("its numbers do not go with those of the ring");
+            return Err("the token's sequence numbers do not match the ring");
         }
         self.hop = token.hop;
         Ok(true)

@@ -36,7 +36,7 @@ impl Packet {
             PACKET => Kind::New,
             LONE => Kind::Lone,
             RECOVERED => Kind::Recovered,
-            _ => return Err("it is no packet"),
+            _ => return Err("not a packet"),
         };
         let [ring, representative] = words(&mut body)?;
         let ([seq], [sender]) = (numbers(&mut body)?, words(&mut body)?);
@@ -86,9 +86,9 @@ impl Message {
             STORED => place(&mut body).map(|(ring, upto)| Message::Stored(ring, upto))?,
             SAFE => place(&mut body).map(|(ring, upto)| Message::Safe(ring, upto))?,
             LEAVE => Message::Leave(ring(&mut body)?),
-            _ => return Err("it is of no kind that there is"),
+            _ => return Err("unknown message type"),
         };
-        if body.is_empty() { Ok(message) } else { Err("it is longer than its fields") }
+        if body.is_empty() { Ok(message) } else { Err("trailing bytes after the last field") }
     }
 }
 
@@ -101,7 +101,7 @@ fn join(body: &mut &[u8]) -> Read<Join> {
         expelled.insert(NodeId(node), left);
     }
     if !failed.is_subset(&nodes) || !expelled.keys().all(|node| failed.contains(node)) {
-        return Err("it gives up nodes that it does not name");
+        return Err("the failed set has nodes that the message does not list");
     }
     Ok(Join { nodes, failed, hears, expelled, highest })
 }
@@ -111,7 +111,7 @@ fn join(body: &mut &[u8]) -> Read<Join> {
 fn numbers<const N: usize>(body: &mut &[u8]) -> Read<[u64; N]> {
     let numbers = words(body)?;
     let is_good = numbers.iter().all(|number| *number <= NUMBER_MAX);
-    if is_good { Ok(numbers) } else { Err("it has a number that is higher than any may be") }
+    if is_good { Ok(numbers) } else { Err("a number is out of range") }
 }
 
 fn put_ring(out: &mut Vec<u8>, kind: u8, ring: RingId) {
@@ -154,13 +154,13 @@ fn token(body: &mut &[u8]) -> Read<Token> {
     let aru = Mark { upto, by };
     let count = byte(body)?;
     if usize::from(count) > MEMBERS_MAX {
-        return Err("it has marks of more members than a ring may have");
+        return Err("more member positions than a ring can have");
     }
     let stored = (0..count).map(|_| numbers(body).map(|[upto]| upto)).collect::<Read<_>>()?;
     let mut wanted = Vec::new();
     while !body.is_empty() {
         if wanted.len() == WANTED_MAX {
-            return Err("it asks for more packets than any may");
+            return Err("too many retransmission requests");
         }
         let [seq] = numbers(body)?;
         wanted.push(seq);
@@ -176,7 +176,7 @@ fn put_nodes(out: &mut Vec<u8>, nodes: &BTreeSet<NodeId>) {
 fn nodes(body: &mut &[u8]) -> Read<BTreeSet<NodeId>> {
     let count = byte(body)?;
     if usize::from(count) > MEMBERS_MAX {
-        return Err("it names more nodes than a ring may have");
+        return Err("more nodes than a ring can have");
     }
     (0..count).map(|_| words(body).map(|[node]| NodeId(node))).collect()
 }
@@ -202,7 +202,7 @@ fn commit(body: &mut &[u8]) -> Read<Commit> {
         let [node] = words(body)?;
         let node = NodeId(node);
         if entries.len() == MEMBERS_MAX || entries.last().is_some_and(|last| last.node >= node) {
-            return Err("its members are too many, or in no order");
+            return Err("the member list is too long or not sorted");
         }
         let past = if flags(body, 1)? == 0 { None } else { Some(past(body)?) };
         entries.push(Entry { node, past });

@@ -192,7 +192,7 @@ impl Ring {
                 }
                 let nodes = self.circle.members.iter().copied().chain([from]).collect();
                 self.highest = self.highest.max(join.highest);
-                self.gather(now, nodes, BTreeSet::new(), "another node looks for a ring", out);
+                self.gather(now, nodes, BTreeSet::new(), "another node wants to form a ring", out);
             }
             State::Gather(_) => {}
             // Only a member that knows the new ring can have given it up.
@@ -201,7 +201,7 @@ impl Ring {
                     return;
                 }
                 let nodes = forming.nodes();
-                self.gather(now, nodes, BTreeSet::new(), "a member has given the ring up", out);
+                self.gather(now, nodes, BTreeSet::new(), "a member has abandoned the ring", out);
             }
             State::Recovery(recovery) => {
                 let members = &recovery.circle.members;
@@ -209,7 +209,7 @@ impl Ring {
                     return;
                 }
                 let nodes = members.iter().copied().collect();
-                self.gather(now, nodes, BTreeSet::new(), "a member has given the ring up", out);
+                self.gather(now, nodes, BTreeSet::new(), "a member has abandoned the ring", out);
             }
         }
         self.highest = self.highest.max(join.highest);
@@ -294,7 +294,7 @@ impl Ring {
         if nodes == gather.nodes && failed == gather.failed {
             return;
         }
-        self.gather(now, nodes, failed, "others know more", out);
+        self.gather(now, nodes, failed, "a join message changed the membership", out);
         if let State::Gather(gather) = &mut self.state
             && join.nodes == gather.nodes
             && join.failed == gather.failed
@@ -344,7 +344,7 @@ impl Ring {
         let heard: Vec<NodeId> = missing.iter().filter(hears).copied().collect();
         failed.extend(missing);
         heard.into_iter().for_each(|node| self.put_off(now, node, out));
-        self.gather(now, nodes, failed, "some do not answer", out);
+        self.gather(now, nodes, failed, "some members do not respond", out);
     }
 
     /// A node is heard, and yet no ring with it comes about. Each time it has to wait twice as long for

@@ -123,7 +123,7 @@ impl Assembly {
             parts.extend_from_slice(&part);
             if parts.len() > size_max {
                 self.parts.remove(&sender);
-                return Err("a message is larger than any may be");
+                return Err("a message exceeds the size limit");
             }
             if header & CONTINUES == 0
                 && let Some(message) = self.parts.remove(&sender)

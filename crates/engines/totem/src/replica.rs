@@ -358,7 +358,7 @@ impl Replica {
             }
         }
         for link in self.links.silent(now) {
-            self.refuse(link, "it did not say whose it is".to_owned(), now, out);
+            self.refuse(link, "the peer did not identify itself".to_owned(), now, out);
         }
         if self.links.admission.is_empty() {
             self.review_admission(now, out);

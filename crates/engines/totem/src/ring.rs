@@ -207,7 +207,7 @@ impl Ring {
             Err(why) => return out.push(Output::Event(Event::Refused { from, why })),
         };
         if message.ring_number() > self.highest + RINGS_AHEAD_MAX {
-            let why = "no ring can have had so many before it";
+            let why = "the ring number is implausibly high";
             return out.push(Output::Event(Event::Refused { from, why }));
         }
         if let Message::Join(join) = &message {
@@ -256,13 +256,13 @@ impl Ring {
     fn packet(&mut self, from: NodeId, packet: Packet, out: &mut Vec<Output>) {
         let Some(circle) = self.circle_of(packet.ring) else { return };
         if circle.members.binary_search(&packet.sender).is_err() {
-            let why = "its packet is of no member";
+            let why = "the packet's sender is not a member";
             return out.push(Output::Event(Event::Refused { from, why }));
         }
         let is_last = packet.seq > circle.store.high();
         if circle.is_news(&packet) {
             if self.held.is_some() {
-                let why = "it sends without the token, which is here";
+                let why = "a new packet arrived while this member holds the token";
                 return out.push(Output::Event(Event::Refused { from, why }));
             }
             self.timers.clear(Timer::Retransmit); // whoever sends has got the token
@@ -313,7 +313,7 @@ impl Ring {
         };
         self.highest = self.highest.max(ring.seq);
         if nodes.insert(from) || self.is_operational() {
-            self.gather(now, nodes, failed, "another ring is there", out);
+            self.gather(now, nodes, failed, "another ring was detected", out);
             if let State::Gather(gather) = &mut self.state {
                 gather.is_heard(from);
             }
@@ -406,7 +406,7 @@ impl Machine for Ring {
                 self.allowed = Some(nodes);
                 if self.state.members(&self.circle).iter().any(|node| !self.is_allowed(*node)) {
                     let nodes = self.state.members(&self.circle);
-                    self.gather(now, nodes, BTreeSet::new(), "a member is one no more", out);
+                    self.gather(now, nodes, BTreeSet::new(), "a member was removed", out);
                 }
             }
             Input::Submitted(messages) => {

@@ -105,7 +105,7 @@ impl History {
         }
         let mut end = self.before;
         for (at, item) in recent {
-            debug_assert!(follows(end, at), "{at} comes behind {end}");
+            debug_assert!(follows(end, at), "{at} comes after {end}");
             end = at;
             self.delivered_bytes += item.len();
             self.entries.push_back(Entry { at, item, lsn: Lsn::ZERO, context: None });
@@ -154,7 +154,7 @@ impl History {
         out: &mut Vec<Output>,
     ) {
         assert!(at > self.last, "{at} comes after {}", self.last);
-        debug_assert!(follows(self.last, at), "{at} comes behind {}", self.last);
+        debug_assert!(follows(self.last, at), "{at} comes after {}", self.last);
         let lsn = self.persist(Record::Entry { at, item: item.clone() }, out);
         if self.unsynced.is_empty() {
             self.synced = self.last;

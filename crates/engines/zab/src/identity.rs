@@ -65,9 +65,9 @@ impl Core {
             return Ok(());
         }
         Err(format!(
-            "it belongs to ensemble {theirs:016x}, and this member to {ours:016x}: correct the \
-             server lines; to move a server into the other ensemble, stop it and move its version-2 \
-             directories aside"
+            "the peer belongs to ensemble {theirs:016x}, and this member to {ours:016x}: correct \
+             the server lines; to move a server into the other ensemble, stop it and move its \
+             version-2 directories aside"
         ))
     }
 

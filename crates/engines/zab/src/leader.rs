@@ -256,7 +256,12 @@ impl Leading {
                 Ok(Some(frame)) => frame,
                 Ok(None) => break,
                 Err(error) => {
-                    return self.drop_learner(core, link, format!("its packet: {error}"), out);
+                    return self.drop_learner(
+                        core,
+                        link,
+                        format!("malformed packet: {error}"),
+                        out,
+                    );
                 }
             };
             if let Err(reason) = self.packet(core, link, &frame, now, out) {
@@ -280,7 +285,7 @@ impl Leading {
         now: Time,
         out: &mut Vec<Output>,
     ) -> Result<(), String> {
-        let packet = Packet::decode(frame).map_err(|error| format!("its packet: {error}"))?;
+        let packet = Packet::decode(frame).map_err(|error| format!("malformed packet: {error}"))?;
         let kind = packet.kind();
         let Some(learner) = self.learners.get_mut(&link) else { return Ok(()) };
         match learner.stage {
@@ -291,7 +296,7 @@ impl Leading {
                 self.active_packet(core, link, kind, frame, &packet, out)
             }
             Stage::Registered | Stage::Promised(_) | Stage::ReadingLog(_) => {
-                Err(format!("packet {} came out of turn", packet.kind))
+                Err(format!("unexpected packet {}", packet.kind))
             }
         }
     }

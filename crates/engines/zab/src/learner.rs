@@ -238,7 +238,7 @@ impl Learning {
             return Ok(());
         }
         let ms = now.since(self.heard).as_millis();
-        Err(format!("nothing was heard of the leader for {ms} ms"))
+        Err(format!("no message from the leader for {ms} ms"))
     }
 
     /// Connects to the leader, or to the next follower that may serve this observer.
@@ -251,7 +251,7 @@ impl Learning {
             true => (QUORUM, core.ensemble.quorum_addresses(self.leader)),
             false => (OBSERVERS, core.observer_addresses(self.master)),
         };
-        let addresses = addresses.ok_or("its address is not known")?;
+        let addresses = addresses.ok_or("the leader's address is unknown")?;
         self.link = core.next_link();
         self.stage = Stage::Dialling;
         out.push(Output::Dial { link: self.link, channel, addresses });
@@ -322,7 +322,8 @@ impl Learning {
         let limit = core.limits.packet_size_max;
         while !matches!(self.stage, Stage::Fetching | Stage::Storing | Stage::Resetting) {
             let frame = self.inbound.next(|bytes| packet_len(bytes, limit));
-            let frame = frame.map_err(|error| format!("the leader's packet: {error}"))?;
+            let frame =
+                frame.map_err(|error| format!("malformed packet from the leader: {error}"))?;
             let Some(frame) = frame else { break };
             self.packet(core, &frame, out)?;
         }
@@ -335,7 +336,7 @@ impl Learning {
         frame: &Bytes,
         out: &mut Vec<Output>,
     ) -> Result<(), Lost> {
-        let packet = Packet::decode(frame).map_err(|error| format!("its packet: {error}"))?;
+        let packet = Packet::decode(frame).map_err(|error| format!("malformed packet: {error}"))?;
         let Some(kind) = packet.kind() else { return Ok(()) }; // of a later release
         match self.stage {
             Stage::Registered => self.leader_info(core, kind, &packet, out),
@@ -387,8 +388,8 @@ fn data_of(frame: &Bytes, data: Option<&[u8]>) -> Result<Bytes, Lost> {
 
 /// Reads the data of COMMITANDACTIVATE or INFORMANDACTIVATE.
 fn activation(data: Option<&[u8]>) -> Result<Activation<'_>, Lost> {
-    let data = data.ok_or("an activation has no data")?;
-    Activation::decode(&mut Reader::new(data)).map_err(|error| format!("its packet: {error}"))
+    let data = data.ok_or("an activation packet has no data")?;
+    Activation::decode(&mut Reader::new(data)).map_err(|error| format!("malformed packet: {error}"))
 }
 
 /// The pause before the second trial to connect. It is short, for a new leader opens its port at

@@ -40,26 +40,27 @@ gauges! {
     /// The values of one server. Latencies, packets and reply sizes are in [`crate::Traffic`].
     pub struct Gauges {
         connections {
-            num_alive_connections: i64 = "Connections that are open.",
-            outstanding_requests: i64 = "Requests that came and were not answered yet.",
-            connection_drop_probability: f64 = "How likely a new connection is refused, 0 to 1.",
-            outstanding_tls_handshake: i64 = "TLS handshakes under way.",
+            num_alive_connections: i64 = "Open connections.",
+            outstanding_requests: i64 = "Requests received and not yet answered.",
+            connection_drop_probability: f64 =
+                "Probability that a new connection is refused, 0 to 1.",
+            outstanding_tls_handshake: i64 = "TLS handshakes in progress.",
             auth_failed_count: i64 = "Connections whose authentication failed.",
             non_mtls_remote_conn_count: i64 = "Remote connections without a client certificate.",
             non_mtls_local_conn_count: i64 = "Local connections without a client certificate.",
-            global_sessions: i64 = "Sessions that the whole ensemble knows.",
-            local_sessions: i64 = "Sessions that only this server knows.",
+            global_sessions: i64 = "Global sessions.",
+            local_sessions: i64 = "Local sessions.",
         }
         state {
-            znode_count: i64 = "Nodes of the tree.",
-            watch_count: i64 = "Watches of data and of children.",
+            znode_count: i64 = "Znodes in the tree.",
+            watch_count: i64 = "Data and child watches.",
             ephemerals_count: i64 = "Ephemeral nodes.",
             approximate_data_size: i64 = "Bytes of all paths and data.",
         }
         process {
-            uptime: i64 = "Milliseconds since this server began to serve.",
+            uptime: i64 = "Milliseconds since this server started serving.",
             open_file_descriptor_count: i64 = "Open file descriptors.",
-            max_file_descriptor_count: i64 = "How many there may be.",
+            max_file_descriptor_count: i64 = "Maximum number of open file descriptors.",
         }
     }
     and {
@@ -224,14 +225,14 @@ impl QuotaGauges {
 /// The gauges that [`crate::Traffic`], a member or a leader shows.
 pub(crate) const OTHER_GAUGES: &[Declared] = &[
     gauge("avg_latency", "traffic", "Average milliseconds from a request to its reply."),
-    gauge("min_latency", "traffic", "The least of them."),
-    gauge("max_latency", "traffic", "The greatest of them."),
-    gauge("packets_received", "traffic", "Requests that came."),
-    gauge("packets_sent", "traffic", "Replies and watch events that went out."),
+    gauge("min_latency", "traffic", "Minimum milliseconds from a request to its reply."),
+    gauge("max_latency", "traffic", "Maximum milliseconds from a request to its reply."),
+    gauge("packets_received", "traffic", "Requests received."),
+    gauge("packets_sent", "traffic", "Replies and watch events sent."),
     gauge("last_client_response_size", "traffic", "Bytes of the last reply."),
-    gauge("min_client_response_size", "traffic", "Bytes of the least reply."),
-    gauge("max_client_response_size", "traffic", "Bytes of the greatest reply."),
-    gauge("quorum_size", "member", "How many voters the ensemble has."),
+    gauge("min_client_response_size", "traffic", "Bytes of the smallest reply."),
+    gauge("max_client_response_size", "traffic", "Bytes of the largest reply."),
+    gauge("quorum_size", "member", "Number of voters in the ensemble."),
     gauge(
         "differing_settings_count",
         "member",
@@ -240,30 +241,34 @@ pub(crate) const OTHER_GAUGES: &[Declared] = &[
     gauge(
         "client_cert_expiry_timestamp_seconds",
         "tls",
-        "When the certificate for clients, or its CA, expires, since 1970.",
+        "Expiry of the certificate for clients, or of its CA, as Unix time.",
     ),
     gauge(
         "quorum_cert_expiry_timestamp_seconds",
         "tls",
-        "When the certificate for members, or its CA, expires, since 1970.",
+        "Expiry of the certificate for members, or of its CA, as Unix time.",
     ),
     gauge("synced_observers", "member", "Observers that are up to date."),
     gauge("learners", "leader", "Connected followers and observers."),
     gauge("synced_followers", "leader", "Voters that are up to date."),
-    gauge("synced_non_voting_followers", "leader", "Followers without a vote, up to date."),
-    gauge("pending_syncs", "leader", "Syncs that wait for a commit."),
-    gauge("leader_uptime", "leader", "Milliseconds of this leadership."),
+    gauge("synced_non_voting_followers", "leader", "Non-voting followers that are up to date."),
+    gauge("pending_syncs", "leader", "Sync requests waiting for a commit."),
+    gauge("leader_uptime", "leader", "Milliseconds since this server became the leader."),
     gauge("last_proposal_size", "leader", "Bytes of the last proposal."),
-    gauge("min_proposal_size", "leader", "Bytes of the least proposal."),
-    gauge("max_proposal_size", "leader", "Bytes of the greatest proposal."),
-    gauge("ring_rotations", "ring", "Times that Totem's token has come here."),
-    gauge("ring_packets_resent", "ring", "Packets that this member has sent again."),
-    gauge("ring_tokens_resent", "ring", "Tokens that this member has sent again."),
+    gauge("min_proposal_size", "leader", "Bytes of the smallest proposal."),
+    gauge("max_proposal_size", "leader", "Bytes of the largest proposal."),
+    gauge("ring_rotations", "ring", "Times that this member received the Totem token."),
+    gauge("ring_packets_resent", "ring", "Packets that this member retransmitted."),
+    gauge("ring_tokens_resent", "ring", "Tokens that this member retransmitted."),
     gauge("ring_tokens_lost", "ring", "Times that the token was lost."),
-    gauge("ring_changes", "ring", "Rings that this member has been in since its start."),
-    gauge("ring_datagrams_sent", "ring", "Datagrams that this member has sent by UDP."),
-    gauge("ring_datagrams_received", "ring", "Datagrams of members that have come by UDP."),
-    gauge("ring_datagrams_refused", "ring", "Datagrams of strangers, replays and garbage."),
+    gauge("ring_changes", "ring", "Rings that this member has joined since it started."),
+    gauge("ring_datagrams_sent", "ring", "UDP datagrams sent."),
+    gauge("ring_datagrams_received", "ring", "UDP datagrams received from members."),
+    gauge(
+        "ring_datagrams_refused",
+        "ring",
+        "Datagrams rejected as foreign, replayed or malformed.",
+    ),
 ];
 
 const fn gauge(name: &'static str, group: &'static str, help: &'static str) -> Declared {

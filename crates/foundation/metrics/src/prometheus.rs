@@ -83,7 +83,7 @@ impl Page {
     fn quotas(&mut self, gauges: &Gauges) {
         let names = gauges.quotas.first().map(|quota| quota.values().map(|(name, _)| name));
         for (at, name) in names.into_iter().flatten().enumerate() {
-            self.head(name, "gauge", "Quota of a namespace, and how much of it is used.");
+            self.head(name, "gauge", "Quota of a namespace and its usage.");
             for quota in &gauges.quotas {
                 let (_, value) = quota.values()[at];
                 self.line(format_args!("{name}{{key=\"{}\"}} {value}", escaped(&quota.namespace)));
@@ -136,7 +136,7 @@ impl Page {
         for (name, help, set) in [
             ("read_per_namespace", "Bytes of each read.", &sets.read_per_namespace),
             ("write_per_namespace", "Bytes of each write.", &sets.write_per_namespace),
-            ("learner_handler_qp_size", "Waiting packets.", &sets.learner_handler_qp_size),
+            ("learner_handler_qp_size", "Queued packets.", &sets.learner_handler_qp_size),
         ] {
             let all: Vec<Series<'_>> =
                 set.iter().map(|(key, summary)| (Some(key), summary, None)).collect();
@@ -145,7 +145,7 @@ impl Page {
         for (name, help, set, before) in [
             (
                 "learner_handler_qp_time_ms",
-                "Milliseconds that packets wait for a learner.",
+                "Milliseconds that packets are queued for a learner.",
                 &sets.learner_handler_qp_time_ms,
                 &before.learner_handler_qp_time_ms,
             ),

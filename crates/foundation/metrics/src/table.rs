@@ -76,7 +76,7 @@ macro_rules! metrics {
                     name: stringify!($absent),
                     kind: Kind::$kind,
                     group: stringify!($why),
-                    help: "Always zero here.",
+                    help: "Always zero in Quorate.",
                     is_absent: true,
                 }, )*)*
             ];
@@ -119,16 +119,18 @@ metrics! {
     Counters of u64 as Counter
     connections {
         connection_request_count "Sessions that clients asked to open or to resume.",
-        connection_rejected "Connections refused for want of room.",
-        connection_drop_count "Connections that the limits on rate or outstanding requests closed.",
-        connection_revalidate_count "Clients that came back with a session.",
-        revalidate_count "Times that another server asked this one whether a session lives.",
+        connection_rejected "Connections refused because of a limit.",
+        connection_drop_count
+            "Connections closed by the rate limit or the limit on outstanding requests.",
+        connection_revalidate_count "Clients that reconnected with an existing session.",
+        revalidate_count "Session revalidation requests from other servers.",
         sessionless_connections_expired "Connections closed for never opening a session.",
-        stale_sessions_expired "Sessions that ended because their client was silent.",
+        stale_sessions_expired "Sessions that expired.",
         unsuccessful_handshake "TLS handshakes that failed.",
         tls_handshake_exceeded "Connections refused for too many TLS handshakes.",
-        insecure_admin_count "Plain connections to a port that should be given TLS.",
-        cnxn_closed_without_zk_server_running "Connections closed by a server that serves nobody.",
+        insecure_admin_count "Plaintext connections to a port that should be used with TLS.",
+        cnxn_closed_without_zk_server_running
+            "Connections closed because the server was not serving.",
     }
     bytes {
         bytes_received_count "Bytes of requests.",
@@ -136,36 +138,37 @@ metrics! {
         watch_bytes "Bytes of watch events.",
     }
     requests {
-        stale_requests "Requests whose connection was gone, or that waited too long.",
-        stale_requests_dropped "Stale requests that were not carried out.",
-        stale_replies "Replies whose connection was gone.",
-        throttled_ops "Operations refused because the server had too much to do.",
-        request_throttle_wait_count "Times that a request waited for room.",
-        large_requests_rejected "Large requests refused for want of room.",
+        stale_requests "Requests whose connection had closed, or that waited too long.",
+        stale_requests_dropped "Stale requests that were dropped.",
+        stale_replies "Replies whose connection had closed.",
+        throttled_ops "Operations refused because the server was overloaded.",
+        request_throttle_wait_count "Times that the throttler delayed a request.",
+        large_requests_rejected "Large requests refused because of the memory limit.",
         prep_processor_request_queued "Requests that reached preparation.",
-        outstanding_changes_queued "Changes of nodes that were prepared.",
+        outstanding_changes_queued "Znode changes that were prepared.",
         outstanding_changes_removed "Prepared changes that were applied.",
         sync_processor_request_queued "Requests that reached the journal.",
-        request_commit_queued "Commits that reached the state.",
+        request_commit_queued "Commits that reached the state machine.",
     }
     quorum {
         proposal_count "Proposals made as leader.",
         commit_count "Commits made as leader.",
-        diff_count "Learners brought up to date by transactions.",
-        snap_count "Learners brought up to date by a snapshot.",
-        looking_count "Times that this server began to look for a leader.",
-        quit_leading_due_to_disloyal_voter "Leaderships given up for a disloyal voter.",
+        diff_count "Learners synchronized with a diff.",
+        snap_count "Learners synchronized with a snapshot.",
+        looking_count "Times that this server started a leader election.",
+        quit_leading_due_to_disloyal_voter
+            "Times that this leader stepped down because a voter switched to another candidate.",
         learner_proposal_received_count "Proposals received as learner.",
         learner_commit_received_count "Commits received as learner.",
     }
     disk {
         snapshot_error_count "Snapshots that failed.",
-        snapshot_rate_limited_count "Snapshots by command that came too often.",
+        snapshot_rate_limited_count "Snapshot commands refused by the rate limit.",
         restore_error_count "Restores that failed.",
-        restore_rate_limited_count "Restores that came too often.",
+        restore_rate_limited_count "Restore commands refused by the rate limit.",
     }
     misc {
-        digest_mismatches_count "Transactions that gave an unexpected digest.",
+        digest_mismatches_count "Transactions whose digest did not match.",
         unrecoverable_error_count "Errors that stop the server.",
     }
     ; absent
@@ -195,41 +198,41 @@ metrics! {
     /// Averages and extremes, and for Prometheus the median. Times are in milliseconds.
     Summaries of Distribution as Summary
     disk {
-        fsynctime "Time of a sync of the transaction log.",
-        snapshottime "Time of writing a snapshot.",
-        restore_time "Time of restoring a snapshot by command.",
-        dbinittime "Time of loading everything at the start.",
-        startup_snap_load_time "Time of loading the snapshot at the start.",
-        startup_txns_load_time "Time of replaying the logs at the start.",
-        startup_txns_loaded "Transactions replayed at the start.",
-        sync_process_time "Time of appending a request to the journal.",
-        sync_processor_batch_size "Requests in one sync.",
-        sync_processor_queue_size "Requests waiting for the journal, when one is taken.",
+        fsynctime "Time to fsync the transaction log.",
+        snapshottime "Time to write a snapshot.",
+        restore_time "Time to restore a snapshot with the restore command.",
+        dbinittime "Time to load the database at startup.",
+        startup_snap_load_time "Time to load the snapshot at startup.",
+        startup_txns_load_time "Time to replay the logs at startup.",
+        startup_txns_loaded "Transactions replayed at startup.",
+        sync_process_time "Time to append a request to the journal.",
+        sync_processor_batch_size "Requests per fsync.",
+        sync_processor_queue_size "Requests queued for the journal, sampled at each dequeue.",
     }
     pipeline {
-        prep_processor_queue_size "Requests waiting for preparation, when one is taken.",
-        prep_process_time "Time of preparing a request.",
-        proposal_process_time "Time of proposing a request.",
-        commit_process_time "Time of handling a commit.",
+        prep_processor_queue_size "Requests queued for preparation, sampled at each dequeue.",
+        prep_process_time "Time to prepare a request.",
+        proposal_process_time "Time to propose a request.",
+        commit_process_time "Time to process a commit.",
     }
     quorum {
-        follower_sync_time "Time of bringing this follower up to date.",
-        observer_sync_time "Time of bringing this observer up to date.",
-        election_time "Time of an election.",
+        follower_sync_time "Time to synchronize this follower with the leader.",
+        observer_sync_time "Time to synchronize this observer with the leader.",
+        election_time "Duration of an election.",
         unavailable_time "Time from losing a quorum to serving again.",
         leader_unavailable_time "Time from losing the leader to finding one.",
-        inflight_snap_count "Snapshots being sent to learners, when one starts or ends.",
-        inflight_diff_count "Differences being sent to learners, when one starts or ends.",
+        inflight_snap_count "Snapshots in flight to learners, sampled when one starts or ends.",
+        inflight_diff_count "Diffs in flight to learners, sampled when one starts or ends.",
     }
     watches {
         node_created_watch_count "Watches triggered by a creation.",
         node_deleted_watch_count "Watches triggered by a deletion.",
-        node_changed_watch_count "Watches triggered by new data.",
+        node_changed_watch_count "Watches triggered by a data change.",
         node_children_watch_count "Watches triggered by a change of children.",
     }
     connections {
-        connection_token_deficit "Tokens missing when a new session asks for one.",
-        socket_closing_time "Time of closing a learner's connection.",
+        connection_token_deficit "Shortfall of throttle tokens when a new session requests one.",
+        socket_closing_time "Time to close a learner's connection.",
     }
     ; absent
     commit_processor {
@@ -257,25 +260,27 @@ metrics! {
     /// Times in milliseconds, with percentiles.
     Distributions of Distribution as Distribution
     latency {
-        readlatency "From a read's arrival to its reply.",
-        updatelatency "From a write's arrival to its reply.",
-        propagation_latency "From a transaction's time stamp to its application here.",
-        read_final_proc_time_ms "From a read's arrival at its turn to its execution.",
-        write_final_proc_time_ms "From a write's commit to its application.",
-        request_throttle_queue_time_ms "From a request's arrival to its admission.",
-        prep_processor_queue_time_ms "Waiting for preparation.",
-        close_session_prep_time "Preparing the end of a session.",
+        readlatency "Time from a read's arrival to its reply.",
+        updatelatency "Time from a write's arrival to its reply.",
+        propagation_latency "Time from a transaction's timestamp until this server applies it.",
+        read_final_proc_time_ms "Time from when a read is next in order to its execution.",
+        write_final_proc_time_ms "Time from a write's commit until it is applied.",
+        request_throttle_queue_time_ms "Time from a request's arrival to its admission.",
+        prep_processor_queue_time_ms "Time that a request is queued for preparation.",
+        close_session_prep_time "Time to prepare the closing of a session.",
     }
     disk {
-        sync_processor_queue_time_ms "Waiting for the journal.",
-        sync_processor_queue_flush_time_ms "From an append to the journal to its sync.",
-        sync_processor_queue_and_flush_time_ms "From asking the journal to its sync.",
+        sync_processor_queue_time_ms "Time that a request is queued for the journal.",
+        sync_processor_queue_flush_time_ms "Time from a journal append to its fsync.",
+        sync_processor_queue_and_flush_time_ms
+            "Time from queueing a request for the journal to its fsync.",
     }
     quorum {
-        proposal_latency "From a transaction's time stamp to a follower's receiving it.",
-        proposal_ack_creation_latency "From a transaction's time stamp to the acknowledgement.",
-        commit_propagation_latency "From a transaction's time stamp to its commit here.",
-        quorum_ack_latency "From a proposal to its quorum.",
+        proposal_latency "Time from a transaction's timestamp until a follower receives it.",
+        proposal_ack_creation_latency "Time from a transaction's timestamp to its acknowledgement.",
+        commit_propagation_latency
+            "Time from a transaction's timestamp to its commit on this server.",
+        quorum_ack_latency "Time from a proposal until a quorum has acknowledged it.",
     }
     ; absent
     commit_processor {

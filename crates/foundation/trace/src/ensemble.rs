@@ -246,8 +246,9 @@ impl Ensemble {
             Ensemble::ElectionStarted { .. } => "looking for a leader",
             Ensemble::VoteChanged { .. } => "voting for another member",
             Ensemble::ElectionStalled { .. } => {
-                "there is no leader yet: this member has no quorum; if the missing voters are gone \
-                 for good, see \"Recover from a lost quorum\" in docs/operating/ensembles.md"
+                "there is no leader yet: this member has no quorum; if the missing voters are \
+                 permanently lost, see \"Recover from a lost quorum\" in \
+                 docs/operating/ensembles.md"
             }
             Ensemble::Notice(notice) => notice.message(),
             Ensemble::ElectionDecided { .. } => "the election is decided",
@@ -258,20 +259,23 @@ impl Ensemble {
             Ensemble::Established { .. } => "leading: a quorum has this member's history",
             Ensemble::LearnerJoined { .. } => "a learner has joined",
             Ensemble::LearnerLost { .. } => "a learner is lost",
-            Ensemble::VoterChangedMind { .. } => "a voter that elected this member looks again",
+            Ensemble::VoterChangedMind { .. } => {
+                "a voter that elected this member is looking for a leader again"
+            }
             Ensemble::SteppedDown { .. } => "leading no more",
             Ensemble::Joined { .. } => "following: this member has the leader's history",
             Ensemble::LeaderLost { .. } => "following no more",
-            Ensemble::LinkRefused { .. } => "a connection to a port for other members was refused",
-            Ensemble::ListenFailed { .. } => "a port for other members is not open; trying again",
+            Ensemble::LinkRefused { .. } => "refused a connection to the quorum or election port",
+            Ensemble::ListenFailed { .. } => "cannot bind the quorum or election port; retrying",
             Ensemble::ConfigurationChanged { .. } => "the ensemble has a new configuration",
             Ensemble::MemberMoved { .. } => {
-                "a member is looked for where the configuration file says, not where the journal does"
+                "using a member's address from the configuration file, which differs from the \
+                 journal"
             }
             Ensemble::MemberNotMoved { .. } => {
-                "a member is looked for where the journal says, for the configuration file is older; if \
-                 all members have moved, name their new addresses in dynamic files of this version, \
-                 or start them with reconfigEnabled=false"
+                "using a member's address from the journal, because the configuration file is \
+                 older; if all members have moved, put their new addresses in dynamic files of \
+                 this version, or start them with reconfigEnabled=false"
             }
         }
     }

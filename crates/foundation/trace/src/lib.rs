@@ -171,29 +171,31 @@ impl Event {
         match self {
             Event::SessionOpened { .. } => "session opened",
             Event::SessionRenewed { .. } => "session renewed",
-            Event::SessionRefused { .. } => "session refused: it is over or the password is wrong",
+            Event::SessionRefused { .. } => {
+                "session refused: it has expired or the password is wrong"
+            }
             Event::SessionExpired { .. } => "session expired",
             Event::SessionClosed { .. } => "session closed",
-            Event::SessionUpgraded { .. } => "session upgraded: all members come to know it",
-            Event::SessionAsked { .. } => "another member asks whether a session lives",
+            Event::SessionUpgraded { .. } => "local session upgraded to a global session",
+            Event::SessionAsked { .. } => "another member asks to revalidate a session",
             Event::ReadOnlyBegan => "Read-only server started: no quorum is found",
-            Event::ReadOnlyEnded => "read-only mode ends: other members are found",
+            Event::ReadOnlyEnded => "leaving read-only mode: other members are reachable",
             Event::SnapshotStarted { .. } => "snapshot started",
             Event::SnapshotTaken { .. } => "snapshot taken",
             Event::SnapshotFailed { .. } => "snapshot failed; the log still holds everything",
             Event::SnapshotSkipped => {
-                "a snapshot is due while one is being written, or too soon after one"
+                "skipped a snapshot: another one is being written or has just finished"
             }
             Event::DiskFailed { .. } => {
-                "the journal failed: writes are refused, reads go on; mend the disk and restart"
+                "the journal failed: writes are refused, reads continue; fix the disk and restart"
             }
             Event::DigestMismatch { .. } => "digests are not matching",
             Event::NodeReaped { .. } => "reaping an empty container or an expired node",
-            Event::MessageRefused { .. } => "the primary sent a message that says nothing",
+            Event::MessageRefused { .. } => "the primary sent an invalid message",
             Event::QuotaExceeded { .. } => "soft quota exceeded",
             Event::SequenceExhausted { .. } => {
-                "a sequential node is refused: its parent has no number left, and none is given twice; \
-                 clients need another parent"
+                "cannot create a sequential node: its parent has run out of sequence numbers, \
+                 which are never reused; clients must use another parent"
             }
             Event::Audit(_) => "audit",
             Event::Ensemble(event) => event.message(),

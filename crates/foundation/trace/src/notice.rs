@@ -72,7 +72,7 @@ impl Notice {
                  members report this, first read \"A member has diverged\" in docs/operating/ensembles.md"
             }
             Notice::SettingDiffers { .. } => "a setting differs between members",
-            Notice::MembersDiffer { .. } => "the server lines are not in force yet",
+            Notice::MembersDiffer { .. } => "the server lines are not in effect yet",
         }
     }
 

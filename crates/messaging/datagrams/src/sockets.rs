@@ -90,8 +90,8 @@ pub(crate) fn warning(socket: &UdpSocket) -> Option<String> {
     let size = sockopt::socket_recv_buffer_size(socket).ok()? / 2;
     (size < BUFFER_MIN).then(|| {
         format!(
-            "the system allows buffers of {size} bytes only, so datagrams will be lost under load: \
-             set net.core.rmem_max to {BUFFER}"
+            "the system limits socket buffers to {size} bytes, so datagrams will be lost under \
+             load: set net.core.rmem_max to {BUFFER}"
         )
     })
 }

@@ -130,7 +130,7 @@ impl Driver {
                     self.handle(Input::Received { from, datagram: message });
                 }
                 datagrams::Event::Closed(node) => {
-                    self.reporter.trouble(Some(node), "no process hears there");
+                    self.reporter.trouble(Some(node), "no process is listening");
                     self.handle(Input::Closed { node });
                 }
                 datagrams::Event::Unreachable(node, error) => {
@@ -204,7 +204,7 @@ impl Driver {
             Output::Send { to, datagram } => port.send(to, &[&datagram]).expect(FITS),
             Output::Reserve { number } => match self.numbers.reserve(number) {
                 Ok(()) => return Some(Input::Reserved { number }),
-                Err(error) => self.reporter.fail(format!("the folder of the group: {error}")),
+                Err(error) => self.reporter.fail(format!("the group's directory: {error}")),
             },
             Output::Deliver(delivery) => {
                 self.reporter.messages += 1;
@@ -280,7 +280,7 @@ struct Ending(Arc<Shared>);
 impl Drop for Ending {
     fn drop(&mut self) {
         self.0.close();
-        self.0.incoming.end(End::Failed("the thread of the group has ended".to_owned()));
+        self.0.incoming.end(End::Failed("the group's thread has exited".to_owned()));
     }
 }
 

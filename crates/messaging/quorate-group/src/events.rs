@@ -41,15 +41,15 @@ pub enum Event {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum End {
     /// The program has left the group, and the others have all that it had sent.
-    #[error("the group was left")]
+    #[error("this member has left the group")]
     Left,
     /// The program has left the group, but there was no ring for a while: others may not have its
     /// last messages.
-    #[error("the group was left, and others may lack the last messages")]
+    #[error("this member has left the group, and other members may lack its last messages")]
     LeftInHaste,
     /// The program has not read its events for too long, so it was taken out of the group: it would
     /// have held the others up.
-    #[error("events were not read in time, so the group goes on without this member")]
+    #[error("events were not read in time, so the group continues without this member")]
     TooSlow,
     /// The group cannot go on here.
     #[error("{0}")]

@@ -34,13 +34,15 @@ pub enum JoinError {
     #[error("{0}")]
     Setting(&'static str),
     /// The port cannot be opened, or the thread cannot be started.
-    #[error("the port of this member: {0}")]
+    #[error("cannot bind this member's port: {0}")]
     Port(io::Error),
     /// The folder cannot be used.
     #[error("{path}: {error}", path = .0.display(), error = .1)]
     Folder(PathBuf, io::Error),
     /// The file has something else than this library writes.
-    #[error("{path}: it is damaged; remove it once the group is in a ring without this member",
+    #[error(
+        "{path}: the file is corrupt; remove it once the group has formed a ring without this \
+         member",
         path = .0.display())]
     Numbers(PathBuf),
 }
@@ -49,13 +51,13 @@ pub enum JoinError {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SendError {
     /// It can never be sent.
-    #[error("a message has {} MiB at most", MESSAGE_MAX >> 20)]
+    #[error("a message must not exceed {} MiB", MESSAGE_MAX >> 20)]
     TooLong,
     /// Too many others wait.
-    #[error("too many messages wait to be sent")]
+    #[error("too many messages are waiting to be sent")]
     Full,
     /// The program is no member any more.
-    #[error("the group was left")]
+    #[error("this member has left the group")]
     Left,
 }
 
@@ -145,7 +147,7 @@ impl Group {
     ///
     /// Dropping all handles does the same without waiting. So does the end of the process, but then
     /// the last messages may be lost.
-    #[must_use = "others may lack the last messages"]
+    #[must_use = "other members may lack the last messages"]
     pub fn leave(&self) -> End {
         self.shared().leave();
         self.shared().incoming.wait_for_end()

@@ -88,11 +88,11 @@ impl Options {
         let complaint = if self.members.len() > MEMBERS_MAX {
             Some("there are more than 64 members")
         } else if !(DATAGRAM_MIN..=MESSAGE_MAX).contains(&self.datagram) {
-            Some("a datagram has 512 to 65000 bytes")
+            Some("the datagram size must be between 512 and 65000 bytes")
         } else if self.window < self.datagram {
-            Some("a window has room for one datagram at least")
+            Some("the window must hold at least one datagram")
         } else if self.token < TOKEN_MIN {
-            Some("the time for the token is 20 ms at least")
+            Some("the token timeout must be at least 20 ms")
         } else {
             None
         };

@@ -94,13 +94,18 @@ impl Reporter {
     pub(crate) fn note(&mut self, event: &Event) {
         self.say(match event {
             Event::TokenLost => "the token was lost".to_owned(),
-            Event::Gathering { why } => format!("looks for others: {why}"),
-            Event::Expelled { node } => format!("member {} holds the others up", node.0),
+            Event::Gathering { why } => format!("forming a ring: {why}"),
+            Event::Expelled { node } => format!("member {} is stalling the ring", node.0),
             Event::PutOff { node, time } => {
-                format!("member {} does not agree with the others, who wait {time:?}", node.0)
+                format!(
+                    "member {} does not agree on the membership and is ignored for {time:?}",
+                    node.0
+                )
             }
-            Event::Paused => "this process stood still".to_owned(),
-            Event::Refused { from, why } => format!("a datagram of {} is no good: {why}", from.0),
+            Event::Paused => "this process was paused".to_owned(),
+            Event::Refused { from, why } => {
+                format!("invalid datagram from member {}: {why}", from.0)
+            }
         });
     }
 

@@ -94,9 +94,9 @@ impl fmt::Display for Status {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let there = self.members.iter().filter(|member| member.is_there).count();
         let state = match (self.is_operational, self.has_majority()) {
-            (false, _) => "looks for others",
-            (true, true) => "works, with a majority",
-            (true, false) => "works, without a majority",
+            (false, _) => "forming",
+            (true, true) => "operational, with a majority",
+            (true, false) => "operational, without a majority",
         };
         if !self.group.is_empty() {
             writeln!(f, "group            {}", self.group)?;
@@ -104,22 +104,22 @@ impl fmt::Display for Status {
         writeln!(f, "ring             {}, {state}", self.ring)?;
         writeln!(f, "members          {there} of {}", self.members.len())?;
         for Member { id, address, is_there, trouble } in &self.members {
-            let state = if *is_there { "in the ring" } else { "not there" };
-            let own = if *id == self.me { ", this one" } else { "" };
+            let state = if *is_there { "in the ring" } else { "absent" };
+            let own = if *id == self.me { ", this member" } else { "" };
             let trouble = trouble.as_ref().map_or(String::new(), |why| format!(": {why}"));
             writeln!(f, "  {id:<14} {address}, {state}{own}{trouble}")?;
         }
         writeln!(f, "rotation         {:?}, {} so far", self.rotation, self.rotations)?;
         writeln!(f, "rings            {}, tokens lost {}", self.rings, self.tokens_lost)?;
         let Status { resent, tokens_resent, .. } = self;
-        writeln!(f, "sent again       {resent} datagrams, {tokens_resent} tokens")?;
+        writeln!(f, "retransmitted    {resent} datagrams, {tokens_resent} tokens")?;
         let Status { sent, unsent, received, refused, .. } = self;
-        writeln!(f, "datagrams        {sent} sent, {unsent} not taken by the system")?;
+        writeln!(f, "datagrams        {sent} sent, {unsent} failed to send")?;
         writeln!(f, "                 {received} received, {refused} refused")?;
         writeln!(f, "messages         {} delivered", self.messages)?;
         let Status { waiting, unsafe_messages, unread, .. } = self;
         write!(f, "waiting          {waiting} bytes to be sent, ")?;
-        writeln!(f, "{unsafe_messages} messages to be safe, {unread} bytes to be read")?;
+        writeln!(f, "{unsafe_messages} messages to become safe, {unread} bytes to be read")?;
         if let Some(warning) = &self.warning {
             writeln!(f, "warning          {warning}")?;
         }

@@ -124,22 +124,28 @@ fn whatever_is_read_says_the_same_again() {
 fn pitfall_12_what_no_member_says_is_refused() {
     let refused =
         |message: Message| Message::decode(&message.encode()).expect_err("nobody says it");
-    let high = "it has a number that is higher than any may be";
+    let high = "a number is out of range";
     let wrong = RingId { seq: NUMBER_MAX + 1, ..RING };
     assert_eq!(refused(Message::Presence(wrong)), high);
     assert_eq!(refused(Message::Token(Token { hop: u64::MAX, ..token() })), high);
     assert_eq!(refused(Message::Join(Join { highest: u64::MAX, ..join() })), high);
     assert_eq!(refused(Message::Commit(Commit { hop: u64::MAX, ..commit() })), high);
     let many = Token { wanted: vec![1; WANTED_MAX + 1], ..token() };
-    assert_eq!(refused(Message::Token(many)), "it asks for more packets than any may");
+    assert_eq!(refused(Message::Token(many)), "too many retransmission requests");
     let many: BTreeSet<NodeId> = (0..=MEMBERS_MAX as u64).map(NodeId).collect();
     let join = |failed: &[u64]| Join { failed: nodes(failed), ..join() };
     let named = Join { nodes: many, ..join(&[]) };
-    assert_eq!(refused(Message::Join(named)), "it names more nodes than a ring may have");
-    assert_eq!(refused(Message::Join(join(&[3, 4]))), "it gives up nodes that it does not name");
-    assert_eq!(refused(Message::Join(join(&[]))), "it gives up nodes that it does not name");
+    assert_eq!(refused(Message::Join(named)), "more nodes than a ring can have");
+    assert_eq!(
+        refused(Message::Join(join(&[3, 4]))),
+        "the failed set has nodes that the message does not list"
+    );
+    assert_eq!(
+        refused(Message::Join(join(&[]))),
+        "the failed set has nodes that the message does not list"
+    );
     let mut twice = commit();
     twice.entries[1].node = NodeId(1);
-    assert_eq!(refused(Message::Commit(twice)), "its members are too many, or in no order");
-    assert_eq!(Message::decode(&Bytes::from_static(&[99])), Err("it is of no kind that there is"));
+    assert_eq!(refused(Message::Commit(twice)), "the member list is too long or not sorted");
+    assert_eq!(Message::decode(&Bytes::from_static(&[99])), Err("unknown message type"));
 }

@@ -62,6 +62,6 @@ fn what_is_no_message_is_refused_and_costs_no_memory() {
     let part = |flags| [[8, 0, 0, flags].as_slice(), &[9; 8]].concat();
     assert_eq!(take(&part(0xc0)), Ok(()), "a rest from another ring");
     assert_eq!(take(&part(0x80)), Ok(()));
-    assert_eq!(take(&part(0xc0)), Err("a message is larger than any may be"));
+    assert_eq!(take(&part(0xc0)), Err("a message exceeds the size limit"));
     assert!(assembly.parts.is_empty());
 }

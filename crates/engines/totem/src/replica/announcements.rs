@@ -71,7 +71,7 @@ impl Replica {
         out: &mut Vec<Output>,
     ) -> Result<(), String> {
         if let Some(difference) = difference(&self.config.alike, lines) {
-            return Err(format!("{difference}: over Totem all members need the same"));
+            return Err(format!("{difference}: with Totem all members need the same value"));
         }
         let announcement = Announcement::parse(lines, &self.config.alike);
         self.learn_origin(from, &announcement, out);

@@ -56,8 +56,8 @@ impl Said {
         Ok(match byte(&mut body)? {
             PROPOSED => {
                 let [epoch] = words(&mut body)?;
-                let items =
-                    Items::read(message.slice_ref(body)).ok_or("its items do not fill it")?;
+                let items = Items::read(message.slice_ref(body))
+                    .ok_or("the items do not match the message length")?;
                 Said::Proposed { epoch, items }
             }
             REPORT => Said::Report(report(&mut body)?),
@@ -76,7 +76,7 @@ impl Said {
                 let [epoch] = words(&mut body)?;
                 Said::Members { epoch, configuration: configuration(&mut body)? }
             }
-            _ => return Err("it is of no kind that there is"),
+            _ => return Err("unknown message type"),
         })
     }
 }
@@ -117,7 +117,7 @@ fn put_entries(out: &mut Vec<u8>, first: u64, entries: &[Entry]) {
 fn entries(body: &mut &[u8]) -> Read<(u64, Vec<Entry>)> {
     let [first] = words(body)?;
     if i64::try_from(first).is_err() {
-        return Err("no log is so long");
+        return Err("the log index is out of range");
     }
     let mut entries = Vec::new();
     while !body.is_empty() {
@@ -133,19 +133,19 @@ fn report(body: &mut &[u8]) -> Read<Report> {
     let round = short_word(body)?;
     let [epoch, count] = words(body)?;
     if count > RUNS_MAX as u64 || count == 0 {
-        return Err("it has no good number of epochs");
+        return Err("invalid number of epochs");
     }
     let runs = (0..count).map(|_| words(body).map(|[epoch, last]| (epoch, last)));
     let runs = runs.collect::<Read<Vec<(u64, u64)>>>()?;
     if !runs.is_sorted_by(|one, next| one.1 < next.1 && one.0 <= next.0) {
-        return Err("its epochs are in no order");
+        return Err("the epochs are not sorted");
     }
     let configuration = configuration(body)?;
     Ok(Report { round, epoch, runs, is_lost, fetches, configuration })
 }
 
 fn configuration(body: &mut &[u8]) -> Read<Configuration> {
-    Configuration::decode(std::mem::take(body)).map_err(|_| "it names no good members")
+    Configuration::decode(std::mem::take(body)).map_err(|_| "invalid member list")
 }
 
 impl Letter {
@@ -205,8 +205,7 @@ impl Letter {
     fn read_body(frame: &Bytes, body: &mut &[u8]) -> Read<Letter> {
         Ok(match byte(body)? {
             HELLO => {
-                *body =
-                    body.strip_prefix(b"QTOT").ok_or("it does not begin as Totem's peers do")?;
+                *body = body.strip_prefix(b"QTOT").ok_or("not a Totem handshake")?;
                 let version = short_word(body)?;
                 let [cluster, history, from, to] = words(body)?;
                 let (from, to) = (NodeId(from), NodeId(to));
@@ -221,7 +220,8 @@ impl Letter {
                 let mut settings = Vec::new();
                 while !body.is_empty() {
                     let setting = std::str::from_utf8(bytes(body)?);
-                    settings.push(setting.map_err(|_| "its settings are no text")?.to_owned());
+                    settings
+                        .push(setting.map_err(|_| "the settings are not valid UTF-8")?.to_owned());
                 }
                 Letter::Alike { settings, is_back: kind == ALIKE_BACK }
             }
@@ -251,7 +251,7 @@ impl Letter {
             REVERSED if matches!(body.first(), Some(&(FETCH | TOUCH | ENTRIES | STATE))) => {
                 Letter::Reversed(Box::new(Letter::read_body(frame, body)?))
             }
-            _ => return Err("it is of no kind that there is"),
+            _ => return Err("unknown message type"),
         })
     }
 }
@@ -266,7 +266,7 @@ impl replication::Message for Letter {
     fn decode(frame: &Bytes) -> Read<Letter> {
         let mut body = body(frame)?;
         let letter = Letter::read_body(frame, &mut body)?;
-        if body.is_empty() { Ok(letter) } else { Err("it is longer than its fields") }
+        if body.is_empty() { Ok(letter) } else { Err("trailing bytes after the last field") }
     }
 
     fn is_asked(&self) -> bool {

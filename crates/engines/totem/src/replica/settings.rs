@@ -181,8 +181,8 @@ impl Replica {
         };
         difference(&own.origin, origin).map_or(Ok(()), |difference| {
             Err(format!(
-                "{difference}: start both members with the value under which their data was \
-                 written; it can be changed as soon as the ensemble has served with this release"
+                "{difference}: start both members with the value that their data was written with; \
+                 you can change it once the ensemble has served with this release"
             ))
         })
     }
@@ -196,11 +196,11 @@ pub(super) fn difference(own: &[String], others: &[String]) -> Option<String> {
     Some(match value {
         Some(value) => {
             let value: String = value.chars().take(99).collect();
-            format!("it has {name}={value:?}, and here it is {differs}")
+            format!("the peer has {name}={value:?}, but this member has {differs}")
         }
-        None => format!("it does not know the setting {differs}"),
+        None => format!("the peer does not know the setting {differs}"),
     })
 }
 
 const TOO_OLD: &str =
-    "its release cannot follow the change of a setting that this ensemble has made: upgrade it";
+    "the peer's release does not support a setting change that this ensemble has made: upgrade it";

@@ -43,7 +43,7 @@ impl Replica {
         let limits = self.config.limits;
         if let Some(Fetching { link, heard, is_complete, .. }) = self.fetching {
             if !is_complete && now.since(heard) >= limits.snapshot_patience {
-                return self.refuse(link, "the state on its way stands still".to_owned(), now, out);
+                return self.refuse(link, "the state transfer has stalled".to_owned(), now, out);
             }
         } else if let Phase::Behind(owner) = self.phase {
             if let Some(link) = self.link_to_ask(owner) {
@@ -121,7 +121,7 @@ impl Replica {
     ) -> Result<(), String> {
         let State { history, index, epoch, at, configuration } = state;
         if self.fetching.is_some() {
-            return Err("another state is on its way".to_owned());
+            return Err("another state transfer is in progress".to_owned());
         }
         let is_behind = matches!(self.phase, Phase::Behind(_));
         if index <= self.log.committed() || !is_behind {
@@ -186,7 +186,7 @@ impl Replica {
         let Some(fetching) = self.fetching.as_ref().filter(|f| f.link == link) else { return };
         if fetching.is_complete {
             let reason = format!(
-                "the state that came could not be stored: {reason}. Mend the disk, and start again"
+                "the received state could not be stored: {reason}. Fix the disk and restart"
             );
             return out.push(Output::Fatal { reason });
         }

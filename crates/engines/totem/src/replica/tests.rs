@@ -81,7 +81,8 @@ fn a_member_with_other_settings_is_left_out_and_says_why() {
             }
         });
         let expected = format!(
-            "it has b=\"{theirs}\", and here it is b={own}: over Totem all members need the same"
+            "the peer has b=\"{theirs}\", but this member has b={own}: with Totem all members need \
+             the same value"
         );
         assert_eq!(reason, Some(&*expected), "of {id}");
     }

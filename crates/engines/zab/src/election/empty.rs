@@ -47,6 +47,6 @@ impl EmptyVoter {
 }
 
 /// Why the member abstains, for the log.
-pub(super) const REASON: &str = "it has no data, and the ensemble has a history; it also votes if \
+pub(super) const REASON: &str = "this member has no data, but the ensemble does; it still votes if \
                                  all voters are up. If it never had data, create the file \
                                  `initialize` in dataLogDir and restart it";

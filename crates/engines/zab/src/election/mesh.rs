@@ -144,7 +144,12 @@ impl Mesh {
         let late = self.links.iter().filter(|(_, link)| is_late(link)).map(|(id, _)| *id);
         for link in late.collect::<Vec<_>>() {
             let ms = core.limits.opening.as_millis();
-            self.refuse(link, None, format!("it did not say who it is in {ms} ms"), out);
+            self.refuse(
+                link,
+                None,
+                format!("the peer did not identify itself within {ms} ms"),
+                out,
+            );
         }
     }
 
@@ -330,7 +335,7 @@ impl Mesh {
                 }
                 Ok(None) => return messages,
                 Err(error) => {
-                    let reason = format!("an election message: {error}");
+                    let reason = format!("malformed election message: {error}");
                     self.refuse(link, Some(from), reason, out);
                     return messages;
                 }
@@ -349,18 +354,18 @@ impl Mesh {
         let opening = match opening {
             Ok(opening) => opening,
             Err(error) => {
-                self.refuse(link, None, format!("an election opening: {error}"), out);
+                self.refuse(link, None, format!("malformed election handshake: {error}"), out);
                 return None;
             }
         };
         let from = node(opening.server_id);
         if from == core.me {
-            let reason = format!("another server has this one's id {}", from.0);
+            let reason = format!("another server has the same id {}", from.0);
             self.refuse(link, Some(from), reason, out);
             return None;
         }
         if !self.peers.contains_key(&from) && self.peers.len() >= LINKS_MAX {
-            self.refuse(link, Some(from), "too many servers have called".to_owned(), out);
+            self.refuse(link, Some(from), "too many election connections".to_owned(), out);
             return None;
         }
         let peer = self.peers.entry(from).or_default();

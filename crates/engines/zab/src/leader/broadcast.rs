@@ -41,7 +41,7 @@ impl Leading {
         }
         self.send_all(frame, |observes| !observes, out);
         if core.history.last().counter() >= core.limits.counter_max {
-            return Err("the counter of the epoch is at its end".to_owned());
+            return Err("the zxid counter of this epoch is exhausted".to_owned());
         }
         Ok(())
     }
@@ -68,7 +68,7 @@ impl Leading {
         if let Some(designated) = self.successor.take() {
             core.designate(sid(designated));
             let designated = designated.0;
-            return Err(format!("by the configuration that it completed {designated} leads"));
+            return Err(format!("the completed reconfiguration makes {designated} the leader"));
         }
         while self.phase == Phase::Broadcast {
             let before = core.history.committed();
@@ -120,7 +120,7 @@ impl Leading {
             return Ok(());
         }
         core.designate(designated_leader);
-        Err(format!("by the new configuration {designated_leader} leads"))
+        Err(format!("the new configuration makes {designated_leader} the leader"))
     }
 
     /// The followers that have the entry on their disks, those with the longest history first.

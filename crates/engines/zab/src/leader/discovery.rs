@@ -29,7 +29,7 @@ impl Leading {
         let observes = match kind {
             Some(PacketKind::FollowerInfo) => false,
             Some(PacketKind::ObserverInfo) => true,
-            Some(_) | None => return Err(format!("it began with packet {}", packet.kind)),
+            Some(_) | None => return Err(format!("unexpected first packet {}", packet.kind)),
         };
         let (info, accepted) = read_info(core, packet)?;
         let who = node(info.server_id);
@@ -90,7 +90,7 @@ impl Leading {
         let is_over = core.limits.disloyal_wait.is_some_and(|most| waited > most);
         if self.phase == Phase::Discovery && electors.contains(&who) && is_over {
             tell(Event::VoterChangedMind { voter: who }, out);
-            return Err(format!("server {} looks for another leader", who.0));
+            return Err(format!("server {} is looking for another leader", who.0));
         }
         Ok(())
     }
@@ -145,7 +145,8 @@ impl Leading {
             if standing > self.initial && !is_start {
                 let (own_epoch, own_last) = self.initial;
                 return Err(format!(
-                    "it is ahead: {epoch:#x} and {last} against {own_epoch:#x} and {own_last}"
+                    "the learner is ahead: it has {epoch:#x} and {last}, the leader {own_epoch:#x} \
+                     and {own_last}"
                 ));
             }
             if core.ensemble.is_voter(who) && last != NOT_INITIALISED {

@@ -19,20 +19,23 @@ use wire::quorum::{
 /// later configuration.
 pub(crate) fn read_info(core: &Core, packet: &Packet<'_>) -> Result<(LearnerInfo, i64), String> {
     let info = LearnerInfo::decode(packet.data).map_err(|error| error.to_string())?;
-    let info = info.ok_or("it did not say its id")?;
+    let info = info.ok_or("the learner did not send its id")?;
     if info.protocol_version < PROTOCOL_VERSION {
-        return Err(format!("its protocol {:#x} is too old", info.protocol_version));
+        return Err(format!(
+            "the learner's protocol version {:#x} is too old",
+            info.protocol_version
+        ));
     }
     // A tentative identity is replaced by this member's.
     core.check_identity(identity_of(packet).filter(|theirs| theirs.is_confirmed()))?;
     let accepted = i64::from(Zxid(packet.zxid).epoch());
     if accepted >= EPOCH_MAX {
-        return Err(format!("it promised {accepted:#x}, which is no epoch"));
+        return Err(format!("the learner's accepted epoch {accepted:#x} is invalid"));
     }
     let committed = core.ensemble.committed.version();
     if info.config_version > committed {
         let version = info.config_version;
-        return Err(format!("its configuration {version:x} is later than {committed:x}"));
+        return Err(format!("the learner's configuration {version:x} is newer than {committed:x}"));
     }
     Ok((info, accepted))
 }
@@ -57,7 +60,7 @@ pub(crate) fn identity_of(packet: &Packet<'_>) -> Option<Identity> {
 /// If it is another packet.
 pub(crate) fn read_epoch_ack(packet: &Packet<'_>) -> Result<Zxid, String> {
     if packet.kind() != Some(PacketKind::AckEpoch) {
-        return Err(format!("packet {} came where ACKEPOCH was to come", packet.kind));
+        return Err(format!("expected ACKEPOCH, got packet {}", packet.kind));
     }
     Ok(Zxid(packet.zxid))
 }
@@ -70,7 +73,7 @@ pub(crate) fn read_history_ack(packet: &Packet<'_>, epoch: i64) -> Result<(), St
     let start = epoch_start(epoch);
     if packet.kind() != Some(PacketKind::Ack) || Zxid(packet.zxid) != start {
         let (kind, at) = (packet.kind, Zxid(packet.zxid));
-        return Err(format!("packet {kind} of {at} came where ACK of {start} was to come"));
+        return Err(format!("expected ACK of {start}, got packet {kind} of {at}"));
     }
     Ok(())
 }

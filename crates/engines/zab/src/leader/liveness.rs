@@ -32,10 +32,10 @@ impl Leading {
         }
         if self.phase != Phase::Broadcast && self.until <= now {
             return Err(match self.phase {
-                Phase::Discovery => "no quorum came in time".to_owned(),
+                Phase::Discovery => "no quorum connected in time".to_owned(),
                 Phase::Promising(_) => "no quorum promised the epoch in time".to_owned(),
                 Phase::Synchronization(_) | Phase::Broadcast => {
-                    "no quorum took the history in time".to_owned()
+                    "no quorum synchronized in time".to_owned()
                 }
             });
         }
@@ -100,7 +100,7 @@ impl Leading {
             .map(|(link, _, silence)| (link, silence))
             .collect();
         for (link, silence) in silent {
-            let reason = format!("it was not heard for {} ms", silence.as_millis());
+            let reason = format!("no message from the learner for {} ms", silence.as_millis());
             self.drop_learner(core, link, reason, out)?;
         }
         Ok(())
@@ -124,7 +124,12 @@ impl Leading {
             }
         }
         for link in slow {
-            self.drop_learner(core, link, "it does not acknowledge in time".to_owned(), out)?;
+            self.drop_learner(
+                core,
+                link,
+                "the learner did not acknowledge in time".to_owned(),
+                out,
+            )?;
         }
         Ok(())
     }

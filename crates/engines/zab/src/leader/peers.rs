@@ -125,12 +125,12 @@ pub(crate) fn taken_over(
     (now, within): (Time, Duration),
 ) -> Result<Option<LinkId>, String> {
     if who == core.me {
-        return Err(format!("another server has this one's id {}", who.0));
+        return Err(format!("another server has the same id {}", who.0));
     }
     let Some(old) = link_of(learners, who) else { return Ok(None) };
     let heard = learners.get(&old).map_or(now, |learner| learner.heard);
     if now.since(heard) < within {
-        return Err(format!("server {} is here already, and alive", who.0));
+        return Err(format!("server {} already has a live connection", who.0));
     }
     Ok(Some(old))
 }

@@ -84,7 +84,10 @@ impl Learning {
             return Ok(());
         }
         core.designate(designated);
-        Err(format!("by the new configuration {designated} leads, or this member's place changed"))
+        Err(format!(
+            "the new configuration makes {designated} the leader, or changes this member's role or \
+             the leader's address"
+        ))
     }
 
     /// The next entry is decided. `designated` is the member that leads from now on, if the entry
@@ -130,7 +133,7 @@ impl Learning {
 fn append(core: &mut Core, at: Zxid, item: Item, out: &mut Vec<Output>) -> Result<(), Lost> {
     let last = core.history.last();
     if !follows(last, at) {
-        return Err(format!("proposal {at} does not go on from {last}"));
+        return Err(format!("proposal {at} does not follow {last}"));
     }
     core.append(at, item, None, out);
     Ok(())

@@ -23,17 +23,19 @@ impl Learning {
         out: &mut Vec<Output>,
     ) -> Result<(), Lost> {
         if kind != PacketKind::LeaderInfo {
-            return Err(format!("{kind:?} came where LEADERINFO was to come"));
+            return Err(format!("expected LEADERINFO, got {kind:?}"));
         }
         let epoch = i64::from(Zxid(packet.zxid).epoch());
         if epoch > EPOCH_MAX {
-            return Err(format!("it leads {epoch:#x}, which is no epoch"));
+            return Err(format!("the leader's epoch {epoch:#x} is invalid"));
         }
         self.identity = identity_of(packet);
         core.check_identity(self.identity)?;
         let promised = core.accepted_epoch;
         if epoch < promised {
-            return Err(format!("its epoch {epoch:#x} is older than the promised {promised:#x}"));
+            return Err(format!(
+                "the leader's epoch {epoch:#x} is older than the promised {promised:#x}"
+            ));
         }
         self.epoch = epoch;
         let current = u32::try_from(core.current_epoch).unwrap_or(u32::MAX);
@@ -69,8 +71,8 @@ impl Learning {
         let at = Zxid(packet.zxid);
         match kind {
             PacketKind::Diff | PacketKind::Trunc if core.wants_snapshot => {
-                let reason = "the leader cannot send its state, and this one's cannot be brought \
-                              back to what the leader has: move version-2 aside and start again";
+                let reason = "the leader cannot send a snapshot, and this member cannot roll back \
+                              to the leader's state: move version-2 aside and restart";
                 out.push(Output::Fatal { reason: reason.to_owned() });
                 return Err(reason.to_owned());
             }
@@ -105,7 +107,7 @@ impl Learning {
             | PacketKind::LeaderInfo
             | PacketKind::AckEpoch
             | PacketKind::InformAndActivate => {
-                return Err(format!("{kind:?} came where DIFF, TRUNC or SNAP was to come"));
+                return Err(format!("expected DIFF, TRUNC or SNAP, got {kind:?}"));
             }
         }
         Ok(())
@@ -114,7 +116,9 @@ impl Learning {
     fn truncate(&mut self, core: &mut Core, to: Zxid, out: &mut Vec<Output>) -> Result<(), Lost> {
         let last = core.history.last();
         if to > last {
-            return Err(format!("it wants to cut the log at {to}, which ends at {last}"));
+            return Err(format!(
+                "the leader asks to truncate the log to {to}, but it ends at {last}"
+            ));
         }
         self.method = SyncMethod::Trunc;
         self.stage = Stage::Syncing;
@@ -190,9 +194,9 @@ impl Learning {
         }
         if self.stage == Stage::Storing {
             // The tree in memory is the leader's already, and that on the disk is not.
-            out.push(Output::Fatal { reason: format!("the leader's state: {reason}") });
+            out.push(Output::Fatal { reason: format!("the leader's snapshot: {reason}") });
         }
-        Err(format!("its state could not be taken: {reason}"))
+        Err(format!("the leader's snapshot could not be installed: {reason}"))
     }
 
     /// The service's state cannot go back. The next leader must send its own.
@@ -201,7 +205,7 @@ impl Learning {
             return Ok(());
         }
         core.wants_snapshot = true;
-        Err(format!("the state cannot go back: {reason}; the whole state is to be fetched"))
+        Err(format!("cannot roll back the state: {reason}; a full snapshot is needed"))
     }
 
     /// A packet between DIFF, TRUNC or SNAP and UPTODATE. Proposals wait in the queue: until
@@ -238,11 +242,10 @@ impl Learning {
                     return Ok(());
                 }
                 core.designate(crate::ensemble::sid(self.leader));
-                Err("this member's place changed with the configuration".to_owned())
+                Err("the new configuration changes this member's role or the leader's address"
+                    .to_owned())
             }
-            PacketKind::UpToDate | PacketKind::NewLeader => {
-                Err(format!("{kind:?} came out of turn"))
-            }
+            PacketKind::UpToDate | PacketKind::NewLeader => Err(format!("unexpected {kind:?}")),
             PacketKind::Request
             | PacketKind::Ack
             | PacketKind::Ping
@@ -268,7 +271,10 @@ impl Learning {
     ) -> Result<(), Lost> {
         let epoch = i64::from(Zxid(packet.zxid).epoch());
         if epoch != self.epoch {
-            return Err(format!("NEWLEADER of {epoch:#x} after the epoch {:#x}", self.epoch));
+            return Err(format!(
+                "NEWLEADER for epoch {epoch:#x}, but the promised epoch is {:#x}",
+                self.epoch
+            ));
         }
         if let Some(identity) = self.identity {
             core.take_identity(identity, out);
@@ -347,6 +353,7 @@ fn would_lose_standalone_data(core: &Core) -> bool {
 }
 
 const STANDALONE_DATA: &str = "this server has the data of a standalone server, which the leader \
-    would overwrite. To keep this data, stop the other servers, empty their data directories \
-    except for myid, and start this server first. To take the leader's data, move this server's \
-    version-2 directories aside";
+                               would overwrite. To keep this data, stop the other servers, empty \
+                               their data directories except for myid, and start this server \
+                               first. To use the leader's data, move this server's version-2 \
+                               directories aside";

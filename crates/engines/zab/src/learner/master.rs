@@ -139,7 +139,7 @@ impl ObserverMaster {
             let taken = match observer.inbound.next(|bytes| packet_len(bytes, limit)) {
                 Ok(Some(frame)) => self.packet(core, link, &frame, now, out),
                 Ok(None) => return,
-                Err(error) => Err(format!("its packet: {error}")),
+                Err(error) => Err(format!("malformed packet: {error}")),
             };
             if let Err(reason) = taken {
                 self.close(link, reason, out);
@@ -179,7 +179,7 @@ impl ObserverMaster {
             .map(|(link, _, silence)| (link, silence))
             .collect();
         for (link, silence) in silent {
-            let reason = format!("it was not heard for {} ms", silence.as_millis());
+            let reason = format!("no message from the observer for {} ms", silence.as_millis());
             self.close(link, reason, out);
         }
     }

@@ -22,10 +22,10 @@ impl Queue {
     pub(super) fn push(&mut self, after: Zxid, at: Zxid, item: Item) -> Result<(), Lost> {
         match self.last {
             Some(last) if !follows(last, at) => {
-                return Err(format!("proposal {at} does not go on from {last}"));
+                return Err(format!("proposal {at} does not follow {last}"));
             }
             None if !follows(after, at) => {
-                return Err(format!("proposal {at} does not go on from {after}"));
+                return Err(format!("proposal {at} does not follow {after}"));
             }
             Some(_) | None => {}
         }

@@ -49,19 +49,19 @@ fn first_packets_that_are_none() {
     let mut strange = packet(PacketKind::Ack, 0, None);
     strange[..4].copy_from_slice(&99_i32.to_be_bytes());
     let cases = [
-        (info(1, 0, 1), "its protocol 0x1 is too old"),
-        (info(0x10000, 7, 1), "its configuration 7 is later than 0"),
-        (info(0x10000, 0, 3), "another server has this one's id 3"),
-        (info(0x10000, 0, 2), "server 2 is here already, and alive"),
-        (of_epoch(-1), "it promised 0xffffffff, which is no epoch"),
-        (of_epoch(i64::from(i32::MAX)), "it promised 0x7fffffff, which is no epoch"),
-        (packet(PacketKind::FollowerInfo, 0, None), "it did not say its id"),
+        (info(1, 0, 1), "the learner's protocol version 0x1 is too old"),
+        (info(0x10000, 7, 1), "the learner's configuration 7 is newer than 0"),
+        (info(0x10000, 0, 3), "another server has the same id 3"),
+        (info(0x10000, 0, 2), "server 2 already has a live connection"),
+        (of_epoch(-1), "the learner's accepted epoch 0xffffffff is invalid"),
+        (of_epoch(i64::from(i32::MAX)), "the learner's accepted epoch 0x7fffffff is invalid"),
+        (packet(PacketKind::FollowerInfo, 0, None), "the learner did not send its id"),
         (packet(PacketKind::FollowerInfo, 0, Some(b"abc")), "trunc"),
-        (packet(PacketKind::Ack, 0, None), "it began with packet 3"),
-        (strange, "it began with packet 99"),
-        (negative, "its packet: "),
-        (huge, "its packet: "),
-        (b"GET / HTTP/1.1\r\nHost: m3\r\n\r\n".to_vec(), "its packet: "),
+        (packet(PacketKind::Ack, 0, None), "unexpected first packet 3"),
+        (strange, "unexpected first packet 99"),
+        (negative, "malformed packet: "),
+        (huge, "malformed packet: "),
+        (b"GET / HTTP/1.1\r\nHost: m3\r\n\r\n".to_vec(), "malformed packet: "),
     ];
     for (bytes, reason) in cases {
         let mut room = serving();
@@ -75,10 +75,10 @@ fn first_packets_that_are_none() {
 #[test]
 fn packets_out_of_turn() {
     let cases: [(&[(PacketKind, i64)], &str); 4] = [
-        (&[(PacketKind::Ack, 0)], "packet 3 came where ACKEPOCH was to come"),
+        (&[(PacketKind::Ack, 0)], "expected ACKEPOCH, got packet 3"),
         (&[(PacketKind::AckEpoch, 0)], ""), // no epoch
-        (&[(PacketKind::Ping, 0)], "packet 5 came where ACKEPOCH was to come"),
-        (&[(PacketKind::FollowerInfo, 0)], "packet 11 came where ACKEPOCH was to come"),
+        (&[(PacketKind::Ping, 0)], "expected ACKEPOCH, got packet 5"),
+        (&[(PacketKind::FollowerInfo, 0)], "expected ACKEPOCH, got packet 11"),
     ];
     for (packets, reason) in cases {
         let mut room = serving();
@@ -97,7 +97,7 @@ fn another_acknowledgement_than_that_of_newleader() {
         let link = room.learner(1, 3, PacketKind::FollowerInfo);
         room.promised_before(1, link, 0);
         room.ack(1, link, zxid);
-        refused(&mut room, link, "came where ACK of 0x100000000 was to come");
+        refused(&mut room, link, "expected ACK of 0x100000000, got packet");
     }
 }
 
@@ -150,11 +150,11 @@ fn garbage_on_the_election_port() {
         bytes
     };
     let cases = [
-        (b"\xff\xff\xff\xff\xff\xff\xff\x00....".to_vec(), "an election opening"),
-        (with_len(-1, b""), "an election opening"),
-        (with_len(i32::MAX, b""), "an election opening"),
-        (with_len(4, b"what"), "an election opening"),
-        (same, "another server has this one's id 3"),
+        (b"\xff\xff\xff\xff\xff\xff\xff\x00....".to_vec(), "malformed election handshake"),
+        (with_len(-1, b""), "malformed election handshake"),
+        (with_len(i32::MAX, b""), "malformed election handshake"),
+        (with_len(4, b"what"), "malformed election handshake"),
+        (same, "another server has the same id 3"),
     ];
     for (bytes, reason) in cases {
         let mut room = serving();
@@ -203,13 +203,16 @@ fn a_leader_that_says_what_cannot_be_is_left() {
     let p = |zxid: i64| packet(PacketKind::Proposal, zxid, Some(b"x"));
     let cases = [
         (vec![packet(PacketKind::Commit, z(1, 1), None)], "was not proposed"),
-        (vec![p(z(1, 2))], "does not go on from"),
-        (vec![p(z(1, 1)), p(z(1, 3))], "does not go on from"),
-        (vec![p(z(1, 1)), p(z(1, 1))], "does not go on from"),
+        (vec![p(z(1, 2))], "does not follow"),
+        (vec![p(z(1, 1)), p(z(1, 3))], "does not follow"),
+        (vec![p(z(1, 1)), p(z(1, 1))], "does not follow"),
         (vec![p(z(1, 1)), packet(PacketKind::Commit, z(1, 2), None)], "is next"),
         (vec![packet(PacketKind::Proposal, z(1, 1), None)], "no transaction"),
         (vec![packet(PacketKind::CommitAndActivate, z(1, 1), None)], "no data"),
-        (vec![b"\x00\x00\x00\x02........\x7f\xff\xff\xff".to_vec()], "the leader's packet"),
+        (
+            vec![b"\x00\x00\x00\x02........\x7f\xff\xff\xff".to_vec()],
+            "malformed packet from the leader",
+        ),
     ];
     for (packets, reason) in cases {
         let (mut room, link) = under_peer();
@@ -225,9 +228,12 @@ fn a_leader_that_says_what_cannot_be_is_left() {
 #[test]
 fn a_leader_that_says_what_is_out_of_turn_is_left() {
     let cases = [
-        (packet(PacketKind::Diff, 0, None), "where LEADERINFO was to come"),
-        (packet(PacketKind::UpToDate, -1, None), "where LEADERINFO was to come"),
-        (packet(PacketKind::LeaderInfo, -1 << 32, None), "it leads 0xffffffff, which is no epoch"),
+        (packet(PacketKind::Diff, 0, None), "expected LEADERINFO"),
+        (packet(PacketKind::UpToDate, -1, None), "expected LEADERINFO"),
+        (
+            packet(PacketKind::LeaderInfo, -1 << 32, None),
+            "the leader's epoch 0xffffffff is invalid",
+        ),
     ];
     for (bytes, reason) in cases {
         let mut room = Room::empty(&ensemble_text(3, 0));

@@ -217,7 +217,7 @@ fn scenario_63_a_slow_follower_is_left_and_comes_back() {
     room.propose(3, &["a"]);
     assert_eq!(room.state(3), ["a"], "the others go on");
     room.run(ms(12_000));
-    assert_eq!(room.lost(3)[0], "1: it does not acknowledge in time");
+    assert_eq!(room.lost(3)[0], "1: the learner did not acknowledge in time");
     room.propose(3, &["b"]);
     room.release_disk(1);
     room.elect();

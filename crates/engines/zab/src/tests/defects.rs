@@ -255,7 +255,7 @@ fn zk_4925_a_follower_takes_no_difference_with_a_hole() {
     room.offer(3, link, 2);
     room.say(3, link, &packet(PacketKind::Diff, z(1, 3), None));
     room.say(3, link, &packet(PacketKind::Proposal, z(1, 3), Some(b"c")));
-    assert_eq!(room.refusals(1), ["proposal 0x100000003 does not go on from 0x100000001"]);
+    assert_eq!(room.refusals(1), ["proposal 0x100000003 does not follow 0x100000001"]);
     assert_eq!(room.on_disk(1), ["a"]);
 }
 

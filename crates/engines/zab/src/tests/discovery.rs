@@ -44,7 +44,10 @@ fn scenario_04_a_follower_that_is_ahead_is_refused() {
     let link = room.learner(1, 3, PacketKind::FollowerInfo);
     room.promise(1, link, 1, z(1, 1));
     assert!(!room.connected(1, link));
-    assert_eq!(room.lost(3), ["1: it is ahead: 0x1 and 0x100000001 against 0x0 and 0x0"]);
+    assert_eq!(
+        room.lost(3),
+        ["1: the learner is ahead: it has 0x1 and 0x100000001, the leader 0x0 and 0x0"]
+    );
 }
 
 /// A real member 3 that peers 1 and 2 elected.
@@ -65,7 +68,7 @@ fn scenario_14_a_leader_whose_voter_follows_another_looks_again() {
     room.run(ms(19_000));
     assert_eq!(room.status(3).role, PeerState::Leading);
     room.run(ms(2_000));
-    assert_eq!(room.status(3).role, PeerState::Looking, "no quorum came in time");
+    assert_eq!(room.status(3).role, PeerState::Looking, "no quorum connected in time");
     assert_eq!(room.marks(3).accepted_epoch, 0, "and no epoch was used up");
 }
 
@@ -161,7 +164,7 @@ fn scenario_18_who_promised_a_later_epoch_refuses_the_leader_until_there_is_a_la
     room.restart(1);
     room.elect();
     let refusals = room.refusals(1);
-    let reason = "its epoch 0x1 is older than the promised 0x9";
+    let reason = "the leader's epoch 0x1 is older than the promised 0x9";
     assert!(refusals.iter().any(|refusal| refusal == reason), "{refusals:?}");
     assert_eq!(room.epochs(1), (10, 10), "at once, and not epoch by epoch");
     room.all_have(&["a"]);

@@ -30,7 +30,7 @@ fn replace_by_stranger(room: &mut Room, id: u64) {
 }
 
 fn has_refused_a_stranger(room: &Room, id: u64) -> bool {
-    room.refusals(id).iter().any(|reason| reason.starts_with("it belongs to ensemble"))
+    room.refusals(id).iter().any(|reason| reason.starts_with("the peer belongs to ensemble"))
 }
 
 #[test]

@@ -174,7 +174,7 @@ fn scenario_74_a_learner_with_a_later_configuration_is_refused() {
     LearnerInfo::new(1, z(9, 9)).encode(&mut data);
     room.say(1, link, &packet(PacketKind::FollowerInfo, 0, Some(&data)));
     assert!(!room.connected(1, link));
-    assert_eq!(room.refusals(3), ["its configuration 900000009 is later than 100000000"]);
+    assert_eq!(room.refusals(3), ["the learner's configuration 900000009 is newer than 100000000"]);
 }
 
 #[test]
@@ -282,7 +282,7 @@ fn a_leader_that_completes_its_own_removal_hands_over() {
     [1, 2].into_iter().for_each(|id| room.restart(id));
     room.until("one of the others leads", |room| matches!(room.leader(), Some(1 | 2)));
     assert_eq!(room.count(3, "leading: a quorum"), 1, "it was the best one");
-    let reason = "leading no more epoch=0x2 reason=\"by the configuration that it completed";
+    let reason = "leading no more epoch=0x2 reason=\"the completed reconfiguration makes";
     assert_eq!(room.count(3, reason), 1, "it does not wait until nobody follows");
     let leader = room.elect();
     assert!(leader != 3 && room.follows(4, Some(leader)), "who observes finds it");

@@ -25,7 +25,7 @@ impl ObserverMaster {
         now: Time,
         out: &mut Vec<Output>,
     ) -> Result<(), String> {
-        let packet = Packet::decode(frame).map_err(|error| format!("its packet: {error}"))?;
+        let packet = Packet::decode(frame).map_err(|error| format!("malformed packet: {error}"))?;
         let kind = packet.kind();
         let Some(observer) = self.observers.get_mut(&link) else { return Ok(()) };
         match observer.stage {
@@ -38,7 +38,7 @@ impl ObserverMaster {
             }
             Stage::Installed | Stage::Active => self.relay(core, link, kind, frame, &packet, out),
             Stage::Registered | Stage::Promised(_) | Stage::ReadingLog(_) => {
-                Err(format!("packet {} came out of turn", packet.kind))
+                Err(format!("unexpected packet {}", packet.kind))
             }
         }
     }
@@ -54,7 +54,7 @@ impl ObserverMaster {
         out: &mut Vec<Output>,
     ) -> Result<(), String> {
         if kind != Some(PacketKind::ObserverInfo) {
-            return Err(format!("packet {} came where OBSERVERINFO was to come", packet.kind));
+            return Err(format!("expected OBSERVERINFO, got packet {}", packet.kind));
         }
         let (info, _) = read_info(core, packet)?;
         let who = node(info.server_id);
@@ -78,7 +78,7 @@ impl ObserverMaster {
     ) -> Result<(), String> {
         let since = (now, core.limits.tick);
         let Some(old) = taken_over(core, &self.observers, who, since)? else { return Ok(()) };
-        self.close(old, "it has come again".to_owned(), out);
+        self.close(old, "the observer has reconnected".to_owned(), out);
         Ok(())
     }
 

@@ -80,11 +80,12 @@ impl ObserverMaster {
                 }
             }
             Some(PacketKind::Ping) => {
-                let touches = Touches::decode(packet.data).map_err(|e| format!("its ping: {e}"))?;
+                let touches =
+                    Touches::decode(packet.data).map_err(|e| format!("malformed ping: {e}"))?;
                 self.touched.extend(touches.iter());
             }
             Some(PacketKind::Request | PacketKind::Revalidate) => {
-                self.asked.note(Some(link), packet).map_err(|e| format!("its letter: {e}"))?;
+                self.asked.note(Some(link), packet).map_err(|e| format!("invalid request: {e}"))?;
                 if kind == Some(PacketKind::Revalidate)
                     && let Some((session, _)) = self.asked.renewals.back()
                 {
