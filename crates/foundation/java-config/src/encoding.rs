@@ -19,7 +19,7 @@ pub enum Letters {
 
 /// The file begins in UTF-16 and then breaks its rules.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("it begins in UTF-16 and does not go on in it")]
+#[error("the file starts as UTF-16 but is not valid UTF-16")]
 pub struct NotText;
 
 impl Letters {

@@ -7,7 +7,7 @@ pub enum BadEscape {
     #[error("malformed \\uXXXX escape")]
     Malformed,
     /// The code is half of a character. Java takes it for text that no encoding can write.
-    #[error("\\u{0:04x} is half of a surrogate pair")]
+    #[error("\\u{0:04x} is an unpaired surrogate")]
     HalfOfPair(u16),
 }
 

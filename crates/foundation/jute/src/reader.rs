@@ -6,16 +6,16 @@ use std::borrow::Cow;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     /// The input is shorter than the record.
-    #[error("the record ends {missing} bytes early")]
+    #[error("the record is {missing} bytes too short")]
     Truncated {
         /// How many bytes more the field under way needs.
         missing: usize,
     },
     /// A length or count that no sender may use.
-    #[error("a length of {0} is not allowed")]
+    #[error("invalid length {0}")]
     BadLength(i32),
     /// A value outside of its type's range.
-    #[error("{0} is not a value of this field")]
+    #[error("invalid value {0} for this field")]
     BadValue(i32),
 }
 

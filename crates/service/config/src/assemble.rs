@@ -97,7 +97,7 @@ fn data_dir(settings: &mut Settings, outside: &Outside<'_>) -> PathBuf {
     if let Some(file) = &outside.complete
         && !settings.mentions("dataDir")
     {
-        missing(settings, file, "dataDir", "a path, as dataDir=/var/lib/zookeeper".to_owned());
+        missing(settings, file, "dataDir", "a path, such as dataDir=/var/lib/zookeeper".to_owned());
     }
     PathBuf::from(DATA_DIR_DEFAULT)
 }
@@ -140,7 +140,7 @@ fn check_without_port(settings: &mut Settings, from_member: &Clients, file: &Arc
         let allowed = "an address together with clientPort".to_owned();
         settings.reject(address.key, &address.entry, wrong, allowed);
     } else if *from_member == Clients::Unsaid && !settings.mentions("secureClientPort") {
-        missing(settings, file, "clientPort", "a port, as clientPort=2181".to_owned());
+        missing(settings, file, "clientPort", "a port, such as clientPort=2181".to_owned());
     }
 }
 
@@ -193,10 +193,10 @@ fn sessions(settings: &mut Settings) -> Sessions {
         let max = settings.setting("maxSessionTimeout").filter(|_| !derived).cloned();
         let min = settings.setting("minSessionTimeout").cloned();
         if let Some(setting) = max {
-            let wrong = format!("below minSessionTimeout, which is {min_ms} milliseconds");
+            let wrong = format!("less than minSessionTimeout, which is {min_ms} milliseconds");
             settings.reject(setting.key, &setting.entry, wrong, format!("{min_ms} or more"));
         } else if let Some(setting) = min {
-            let wrong = format!("above maxSessionTimeout, which is {max_ms} milliseconds");
+            let wrong = format!("greater than maxSessionTimeout, which is {max_ms} milliseconds");
             settings.reject(setting.key, &setting.entry, wrong, format!("{max_ms} or less"));
         }
     }
@@ -269,7 +269,7 @@ fn at_least(settings: &mut Settings, name: &str, min: u32) -> u32 {
     }
     if let Some(setting) = settings.setting(name) {
         let (at, shown) = (setting.entry.at.clone(), &setting.entry.value);
-        let text = format!("{name}={shown}: too small, {min} holds");
+        let text = format!("{name}={shown}: too small, using {min}");
         settings.warn(&at, text);
     }
     min

@@ -146,7 +146,7 @@ fn log_per_snapshot(settings: &mut Settings) -> Option<f64> {
         return Some(factor).filter(|factor| *factor >= 0.0);
     }
     if let Some(setting) = settings.setting("snapshotSizeFactor").cloned() {
-        let text = format!("snapshotSizeFactor={factor}: above 1, so {LOG_PER_SNAPSHOT} holds");
+        let text = format!("snapshotSizeFactor={factor}: greater than 1, using {LOG_PER_SNAPSHOT}");
         settings.warn(&setting.entry.at, text);
     }
     Some(LOG_PER_SNAPSHOT)
@@ -181,9 +181,9 @@ fn source(settings: &mut Settings, outside: &Outside<'_>) -> Option<Source> {
     let (path, lines) = file_lines(settings, outside, &setting)?;
     let refuse = |line: &Entry| {
         let wrong = match line.key.as_str() {
-            "version" => "the version stands in the file's name",
+            "version" => "the version belongs in the file name",
             _ if Membership::is_key(&line.key) => return None,
-            _ => "not a key of such a file",
+            _ => "not allowed in a dynamic configuration file",
         };
         Some(bad_line(line, wrong.to_owned(), "server.N, group.G and weight.N".to_owned()))
     };
@@ -213,12 +213,12 @@ fn file_lines(
         match folders::readings(&setting.entry).into_iter().find_map(read).transpose() {
             Ok(Some(found)) => found,
             Ok(None) => {
-                let (wrong, allowed) = ("there is no such file", "a file with server.N");
+                let (wrong, allowed) = ("no such file", "a file with server.N");
                 settings.reject(setting.key, &setting.entry, wrong.to_owned(), allowed.to_owned());
                 return None;
             }
             Err(wrong) => {
-                let allowed = "a file that can be read".to_owned();
+                let allowed = "a readable file".to_owned();
                 settings.reject(setting.key, &setting.entry, wrong, allowed);
                 return None;
             }
@@ -254,8 +254,7 @@ fn last_seen(
         }
         Ok(None) => None,
         Err(wrong) => {
-            let (wrong, allowed) =
-                (format!("{}: {wrong}", path.display()), "a file that can be read");
+            let (wrong, allowed) = (format!("{}: {wrong}", path.display()), "a readable file");
             settings.reject(setting.key, &setting.entry, wrong, allowed.to_owned());
             None
         }
@@ -283,7 +282,7 @@ fn alone(settings: &mut Settings, lines: &[Entry], committed: Option<Membership>
     else {
         return Clients::Invalid;
     };
-    let text = "the only server of its list, so it runs standalone; its peer ports stay closed";
+    let text = "this is the only server listed, so it runs standalone; its peer ports stay closed";
     settings.warn(&line.at, format!("{}: {text}", line.key));
     warn_of_alone(settings);
     clients(settings, line, &server)
@@ -293,7 +292,7 @@ fn warn_of_alone(settings: &mut Settings) {
     if settings.text("peerType").as_deref() == Some(PeerType::Observer.name())
         && let Some(at) = settings.setting("peerType").map(|setting| setting.entry.at.clone())
     {
-        settings.warn(&at, "peerType=observer: without effect, the server runs alone".to_owned());
+        settings.warn(&at, "peerType=observer: has no effect on a standalone server".to_owned());
     }
 }
 
@@ -341,7 +340,7 @@ fn observers_keep(settings: &mut Settings, own: &Server, engine: EngineKind) -> 
         && let Some(at) = settings.setting(name).map(|setting| setting.entry.at.clone())
     {
         let text = format!(
-            "{name}=false: without effect with engine={}, whose leader may need what an observer has",
+            "{name}=false: has no effect with engine={}, whose leader may need an observer's data",
             engine.name()
         );
         settings.warn(&at, text);
@@ -355,15 +354,16 @@ fn check_id_and_role(settings: &mut Settings, own: &Server) {
     if let Some(setting) = settings.setting("peerType").cloned()
         && !setting.entry.value.eq_ignore_ascii_case(own.role().name())
     {
-        let text = format!("server.{} says {}, and that holds", own.id(), own.role().name());
+        let text =
+            format!("server.{} says {}, which takes precedence", own.id(), own.role().name());
         settings.warn(&setting.entry.at, format!("peerType={}: {text}", setting.entry.value));
     }
     if own.id() > EXTENDED_ID_MAX
         && settings.bool("extendedTypesEnabled")
         && let Some(setting) = settings.setting("extendedTypesEnabled").cloned()
     {
-        let wrong = format!("this server's number is {}", own.id());
-        let allowed = format!("false, or numbers of servers up to {EXTENDED_ID_MAX}");
+        let wrong = format!("this server's id is {}", own.id());
+        let allowed = format!("false, or server ids up to {EXTENDED_ID_MAX}");
         settings.reject(setting.key, &setting.entry, wrong, allowed);
     }
 }
@@ -376,10 +376,11 @@ fn warn_of_numbers(settings: &mut Settings, lines: &[Entry], committed: &Members
     if voters == 2 && has_oracle {
         // One of them goes on when the oracle says so.
     } else if voters <= 2 {
-        let text = format!("{voters} participants survive no failure: 3 are needed for that");
+        let text =
+            format!("{voters} participants cannot tolerate a failure: at least 3 are needed");
         settings.warn(&first.at, text);
     } else if voters.is_multiple_of(2) && !committed.has_groups() {
-        let text = format!("{voters} participants survive no more failures than {}", voters - 1);
+        let text = format!("{voters} participants tolerate no more failures than {}", voters - 1);
         settings.warn(&first.at, text);
     }
     let mut ids: Vec<i64> = committed.servers().map(Server::id).collect();
@@ -387,8 +388,8 @@ fn warn_of_numbers(settings: &mut Settings, lines: &[Entry], committed: &Members
     ids.sort_unstable_by_key(|id| byte(*id));
     for pair in ids.windows(2).filter(|pair| byte(pair[0]) == byte(pair[1])) {
         let (one, two) = (pair[0], pair[1]);
-        let text = "agree in the last 8 bits, so their sessions may get the same ids";
-        settings.warn(&first.at, format!("the numbers {one} and {two} {text}"));
+        let text = "have the same low 8 bits, so their session ids may collide";
+        settings.warn(&first.at, format!("the server ids {one} and {two} {text}"));
     }
 }
 

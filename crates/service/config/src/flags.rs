@@ -64,7 +64,7 @@ pub(crate) fn read(pieces: &[Piece]) -> Flags {
         flags.properties.push((key.to_owned(), value.to_owned()));
         if key.starts_with(keys::PREFIX) || keys::find_in_file(key).is_some() {
             if is_quoted(value) {
-                let text = format!("{key}: the quotes are part of the value, as for ZooKeeper");
+                let text = format!("{key}: the quotes are part of the value, as in ZooKeeper");
                 flags.warnings.push(Warning { at: at.clone(), text });
             }
             flags.entries.push(Entry::new(key, value, at));
@@ -93,7 +93,7 @@ pub(crate) fn mark_used(warnings: &mut Vec<Warning>, used: &[String]) {
     });
 }
 
-const NO_JVM: &str = "without effect, for there is no JVM: ";
+const NO_JVM: &str = "no effect, because there is no JVM: ";
 
 /// The warning for an option that does more than tune a JVM. An agent's arguments may be secret.
 fn warning_about(option: &str) -> Option<String> {

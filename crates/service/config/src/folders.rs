@@ -68,7 +68,8 @@ pub(crate) fn folder(settings: &mut Settings, name: &str, look: LookAt<'_>) -> O
     let zookeepers = &found.first()?.0;
     if let Some((other, _)) = best.next().filter(|_| most == Holds::Database) {
         let whose = if chosen == zookeepers { " (ZooKeeper uses the first)" } else { "" };
-        let wrong = format!("this can be {chosen:?} or {other:?}, and both hold a database{whose}");
+        let wrong =
+            format!("this can mean {chosen:?} or {other:?}, and both hold a database{whose}");
         let allowed = "one of them: move the other away".to_owned();
         let setting = settings.setting(name)?.clone();
         settings.reject(setting.key, &setting.entry, wrong, allowed);
@@ -122,7 +123,7 @@ fn ascii(text: &str) -> String {
 fn warn_of_relative(settings: &mut Settings, name: &str, entry: &Entry) {
     let path = &entry.value;
     if entry.at.line.is_some() && !path.starts_with('/') && !path.starts_with("./") {
-        let text = "is relative to the working directory; put ./ before it if that is meant";
+        let text = "is relative to the working directory; prefix it with ./ if that is intended";
         settings.warn(&entry.at, format!("{name}={path}: {text}"));
     }
 }
@@ -133,17 +134,18 @@ fn explain(settings: &mut Settings, name: &str, entry: &Entry, chosen: &Path, zo
     let escaped = properties::write_entry(name, value);
     let text = if chosen == zookeepers {
         format!(
-            "the folder is {chosen:?}, for ZooKeeper reads this file as ISO-8859-1; to have it as \
-             it is written here, stop the server, rename the folder, and write {escaped}"
+            "using the directory {chosen:?}, because ZooKeeper reads this file as ISO-8859-1; to \
+             use the name as written, stop the server, rename the directory, and write {escaped}"
         )
     } else if chosen == as_written {
         format!(
-            "ZooKeeper would take {zookeepers:?}, for it reads this file as ISO-8859-1; write \
-             {escaped}, which names this folder for both"
+            "ZooKeeper would use {zookeepers:?}, because it reads this file as ISO-8859-1; write \
+             {escaped}, which names this directory for both"
         )
     } else {
         format!(
-            "the folder is {chosen:?}, for it holds the data; ZooKeeper may take {zookeepers:?}"
+            "using the directory {chosen:?}, because it holds the data; ZooKeeper may use \
+             {zookeepers:?}"
         )
     };
     settings.warn(&entry.at, format!("{name}={value}: {text}"));

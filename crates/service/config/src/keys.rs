@@ -167,7 +167,7 @@ pub const GROUPS: &[Group] = &[
     Group { title: "Ensemble tuning", rows: quorum::TUNING },
     Group { title: "Ensembles: authentication", rows: authentication::BETWEEN_SERVERS },
     Group { title: "Ensembles: TLS", rows: tls::BETWEEN_SERVERS },
-    Group { title: "Observation and administration", rows: observation::ROWS },
+    Group { title: "Monitoring and administration", rows: observation::ROWS },
     Group { title: "Audit log", rows: audit::ROWS },
 ];
 
@@ -297,7 +297,7 @@ impl Key {
         let state = self.disposition.describe();
         match self.disposition {
             Disposition::Refused { .. } if self.is_between_servers() => {
-                format!("{state}; ignored with a warning by a server that runs alone")
+                format!("{state}; a standalone server ignores it with a warning")
             }
             Disposition::Honoured
             | Disposition::Inert(_)
@@ -321,7 +321,7 @@ impl Kind {
             Self::Interval => "a whole number of hours, or one with ms, s, m, h or d".to_owned(),
             Self::Path => "a path".to_owned(),
             Self::Address => "a host name or an IP address".to_owned(),
-            Self::Csv => "words separated by commas".to_owned(),
+            Self::Csv => "a comma-separated list".to_owned(),
             Self::Choice(words) => {
                 let shown = |word: &&'static str| if word.is_empty() { "empty" } else { *word };
                 words.iter().map(shown).collect::<Vec<_>>().join(", ")
@@ -443,7 +443,7 @@ const fn refused_unless(value: &'static str, reason: &'static str) -> Dispositio
 }
 
 const NO_COMPONENT: &str = "Quorate has no such component";
-const NO_ADMIN: &str = "the address of the connection itself counts";
+const NO_ADMIN: &str = "the connection's own address is used";
 const TEST_AID: &str = "it is a test aid of the Java server";
 
 /// Rows of the table: `Spelling "name" kind, fallback, disposition, "help";`.

@@ -62,7 +62,7 @@ pub fn read(name: &str, bytes: &[u8]) -> Properties {
         Ok(letters) => letters,
         Err(wrong) => {
             let error =
-                fail(None, wrong.to_string(), "a file in UTF-8 or UTF-16 as a whole".to_owned());
+                fail(None, wrong.to_string(), "a file that is entirely UTF-8 or UTF-16".to_owned());
             return Properties { entries: Vec::new(), errors: vec![error] };
         }
     };
@@ -70,14 +70,16 @@ pub fn read(name: &str, bytes: &[u8]) -> Properties {
     for entry in java_config::entries(letters.as_str()) {
         let line = entry.line;
         if entries.len() == ENTRIES_MAX {
-            let wrong = "one entry too many".to_owned();
+            let wrong = "too many entries".to_owned();
             errors.push(fail(Some(line), wrong, format!("at most {ENTRIES_MAX} entries")));
             break;
         }
         if let Some(next) = swallowed(&entry) {
             let wrong =
                 format!("the backslash that ends line {} joins line {next} to it", next - 1);
-            let allowed = "\\\\ for a backslash, / in a path, or neither at its end".to_owned();
+            let allowed =
+                "\\\\ for a backslash, / in a path, or no backslash at the end of the line"
+                    .to_owned();
             errors.push(fail(Some(line), wrong, allowed));
             continue;
         }

@@ -133,15 +133,15 @@ impl Settings {
                 let is_same = earlier.value == entry.value;
                 if is_of_membership(key) && !is_same {
                     let before = earlier.at.line.map_or(String::new(), |n| format!(" in line {n}"));
-                    let wrong = format!("it is there already{before}, and says something else");
-                    self.reject(key, entry, wrong, "one line for each".to_owned());
+                    let wrong = format!("already set{before} to a different value");
+                    self.reject(key, entry, wrong, "one line per key".to_owned());
                     continue;
                 }
                 let text = match earlier.at.line {
-                    Some(line) => format!("{}: set before in line {line}", entry.key),
+                    Some(line) => format!("{}: already set in line {line}", entry.key),
                     None => format!("{}: set twice", entry.key),
                 };
-                let holds = if is_same { "to the same value" } else { "the last one holds" };
+                let holds = if is_same { "to the same value" } else { "the last value is used" };
                 let separator = if is_same { ", " } else { "; " };
                 self.warn(&entry.at, format!("{text}{separator}{holds}"));
             }
@@ -153,11 +153,8 @@ impl Settings {
         let name = value::shown(Kind::Text, &entry.key);
         let bare = entry.key.strip_prefix(PREFIX).filter(|_| names == Names::File);
         if let Some(bare) = bare.filter(|bare| keys::find_in_file(bare).is_some()) {
-            let why = "ZooKeeper puts that prefix before the keys of this file itself";
-            self.warn(
-                &entry.at,
-                format!("{name}: without effect: {why}; write {bare} if you mean it"),
-            );
+            let why = "ZooKeeper adds that prefix to the keys of this file itself";
+            self.warn(&entry.at, format!("{name}: has no effect: {why}; write {bare} instead"));
             return;
         }
         let hint = match (keys::nearest(&entry.key), names) {
@@ -196,12 +193,12 @@ impl Settings {
     fn take_default_or_reject(&mut self, key: &Key, entry: &Entry, from: Names, wrong: Wrong) {
         let is_ours = from == Names::CommandLine || key.is_checked_by_zookeeper();
         if let (false, Disposition::Ignored { reason, .. }) = (is_ours, key.disposition) {
-            self.warn(&entry.at, format!("{}: without effect: {reason}", entry.key));
+            self.warn(&entry.at, format!("{}: has no effect: {reason}", entry.key));
         } else if !is_ours && wrong.is_unreadable {
             let (shown, wrong) = (value::shown(key.kind, &entry.value), wrong.wrong);
             let default = key.fallback.describe();
             let text =
-                format!("{}={shown}: {wrong}, so it counts as not set ({default})", entry.key);
+                format!("{}={shown}: {wrong}, so it is treated as unset ({default})", entry.key);
             self.warn(&entry.at, text);
         } else {
             self.reject(key, entry, wrong.wrong, wrong.allowed);
@@ -222,7 +219,7 @@ impl Settings {
     /// This server runs alone: errors of keys that matter only in an ensemble become warnings.
     pub(crate) fn run_alone(&mut self) {
         for (key, error) in std::mem::take(&mut self.between_servers) {
-            self.warn(error.at(), format!("{key}: without effect: this server runs alone"));
+            self.warn(error.at(), format!("{key}: has no effect: this server is standalone"));
         }
     }
 
@@ -251,14 +248,14 @@ impl Settings {
             Disposition::Inert(_) => true,
             Disposition::Ignored { reason, unless } => {
                 if !expected(unless) {
-                    self.warn(&entry.at, format!("{}: without effect: {reason}", entry.key));
+                    self.warn(&entry.at, format!("{}: has no effect: {reason}", entry.key));
                 }
                 true
             }
             Disposition::Refused { unless, .. } if expected(unless) => true,
             Disposition::Refused { reason, unless } => {
                 let other = unless.map_or(String::new(), |value| format!("{value}, or "));
-                self.refuse(key, entry, reason, format!("{other}to leave the key out"));
+                self.refuse(key, entry, reason, format!("{other}omit the key"));
                 self.leave_to_ensembles(key, entry);
                 false
             }
@@ -446,4 +443,4 @@ pub(crate) fn millis(number: i64) -> Duration {
     Duration::from_millis(u64::try_from(number).unwrap_or(0))
 }
 
-const UNKNOWN: &str = "not a known key, and without effect";
+const UNKNOWN: &str = "unknown key, ignored";

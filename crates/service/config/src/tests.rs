@@ -81,7 +81,7 @@ fn relative_folders_are_warned_of() {
         "dataLogDir=logs",
         expect![[r#"
         accepted
-        zoo.cfg line 3: dataLogDir=logs: is relative to the working directory; put ./ before it if that is meant
+        zoo.cfg line 3: dataLogDir=logs: is relative to the working directory; prefix it with ./ if that is intended
     "#]],
     );
     check(
@@ -105,8 +105,8 @@ fn own_booleans_are_strict_and_properties_are_lenient() {
         "enforceQuota=yes\ndigest.enabled=\nextendedTypesEnabled=True",
         expect![[r#"
         accepted
-        zoo.cfg line 3: enforceQuota=yes: read as false, for only true is true
-        zoo.cfg line 4: digest.enabled=: read as false, for only true is true
+        zoo.cfg line 3: enforceQuota=yes: read as false, because any value other than true means false
+        zoo.cfg line 4: digest.enabled=: read as false, because any value other than true means false
     "#]],
     );
     let lenient = config("enforceQuota=yes\ndigest.enabled=\nextendedTypesEnabled=True");
@@ -120,8 +120,8 @@ fn yes_and_no_fall_back_to_the_default() {
         "forceSync=false\nskipACL=true",
         expect![[r#"
         accepted
-        zoo.cfg line 3: forceSync=false: read as yes, for only no is no
-        zoo.cfg line 4: skipACL=true: read as no, for only yes is yes
+        zoo.cfg line 3: forceSync=false: read as yes, because any value other than no means yes
+        zoo.cfg line 4: skipACL=true: read as no, because any value other than yes means no
     "#]],
     );
     let doubtful = config("forceSync=false\nskipACL=true");
@@ -140,21 +140,21 @@ fn session_timeouts_follow_the_tick_and_must_not_cross() {
         "maxSessionTimeout=100",
         expect![[r#"
         refused
-        zoo.cfg line 3: maxSessionTimeout=100: below minSessionTimeout, which is 6000 milliseconds (allowed: 6000 or more)
+        zoo.cfg line 3: maxSessionTimeout=100: less than minSessionTimeout, which is 6000 milliseconds (allowed: 6000 or more)
     "#]],
     );
     check(
         "minSessionTimeout=60001",
         expect![[r#"
         refused
-        zoo.cfg line 3: minSessionTimeout=60001: above maxSessionTimeout, which is 60000 milliseconds (allowed: 60000 or less)
+        zoo.cfg line 3: minSessionTimeout=60001: greater than maxSessionTimeout, which is 60000 milliseconds (allowed: 60000 or less)
     "#]],
     );
     check(
         "minSessionTimeout=7000\nmaxSessionTimeout=6999",
         expect![[r#"
         refused
-        zoo.cfg line 4: maxSessionTimeout=6999: below minSessionTimeout, which is 7000 milliseconds (allowed: 7000 or more)
+        zoo.cfg line 4: maxSessionTimeout=6999: less than minSessionTimeout, which is 7000 milliseconds (allowed: 7000 or more)
     "#]],
     );
 }
@@ -166,9 +166,9 @@ fn small_counts_are_raised_with_a_warning() {
         lines,
         expect![[r#"
         accepted
-        zoo.cfg line 3: snapCount=1: too small, 2 holds
-        zoo.cfg line 4: autopurge.snapRetainCount=-2: too small, 3 holds
-        zoo.cfg line 5: commitLogCount=499: too small, 500 holds
+        zoo.cfg line 3: snapCount=1: too small, using 2
+        zoo.cfg line 4: autopurge.snapRetainCount=-2: too small, using 3
+        zoo.cfg line 5: commitLogCount=499: too small, using 500
     "#]],
     );
     let storage = config(lines).storage;
@@ -209,14 +209,14 @@ fn the_purge_interval_takes_units() {
         "autopurge.purgeInterval=5w",
         expect![[r#"
         refused
-        zoo.cfg line 3: autopurge.purgeInterval=5w: not a length of time (allowed: a whole number of hours, or one with ms, s, m, h or d)
+        zoo.cfg line 3: autopurge.purgeInterval=5w: not a duration (allowed: a whole number of hours, or one with ms, s, m, h or d)
     "#]],
     );
     check(
         "autopurge.purgeInterval=9223372036854775807d",
         expect![[r#"
         refused
-        zoo.cfg line 3: autopurge.purgeInterval=9223372036854775807d: not a length of time (allowed: a whole number of hours, or one with ms, s, m, h or d)
+        zoo.cfg line 3: autopurge.purgeInterval=9223372036854775807d: not a duration (allowed: a whole number of hours, or one with ms, s, m, h or d)
     "#]],
     );
 }
@@ -251,9 +251,9 @@ fn schemes_that_cannot_be_enforced_are_refused() {
         "enforce.auth.enabled=true\nenforce.auth.schemes=digest,sasl,x509,foo",
         expect![[r#"
             refused
-            zoo.cfg line 4: enforce.auth.schemes=digest,sasl,x509,foo: there is no scheme "foo" (allowed: enforce.auth.schemes with some of digest, ip, sasl, x509)
+            zoo.cfg line 4: enforce.auth.schemes=digest,sasl,x509,foo: unknown scheme "foo" (allowed: enforce.auth.schemes with some of digest, ip, sasl, x509)
             zoo.cfg line 4: enforce.auth.schemes=digest,sasl,x509,foo: authProvider.* does not name the scheme sasl (allowed: enforce.auth.schemes with some of digest, ip, sasl, x509)
-            zoo.cfg line 4: enforce.auth.schemes=digest,sasl,x509,foo: clients cannot connect by TLS (allowed: enforce.auth.schemes with some of digest, ip, sasl, x509)
+            zoo.cfg line 4: enforce.auth.schemes=digest,sasl,x509,foo: clients cannot connect with TLS (allowed: enforce.auth.schemes with some of digest, ip, sasl, x509)
         "#]],
     );
     check(

@@ -65,15 +65,15 @@ pub(crate) fn parse(key: &Key, text: &str) -> Result<Parsed, Wrong> {
         Kind::LenientBool => Ok(lenient_bool(text)),
         Kind::YesNo => Ok(yes_no(key.fallback, text)),
         Kind::Interval => parse_interval(text).map_or_else(
-            || Err(wrong("not a length of time".to_owned())),
+            || Err(wrong("not a duration".to_owned())),
             |interval| plain(Value::Interval(interval)),
         ),
         Kind::Choice(words) => match words.iter().find(|word| word.eq_ignore_ascii_case(text)) {
             Some(word) => plain(Value::Text((*word).to_owned())),
-            None => Err(wrong("not one of the known words".to_owned())),
+            None => Err(wrong("not one of the allowed values".to_owned())),
         },
         Kind::Path if text.is_empty() => Err(wrong("the path is empty".to_owned())),
-        Kind::Path if text.contains('\0') => Err(wrong("the path has a zero byte".to_owned())),
+        Kind::Path if text.contains('\0') => Err(wrong("the path contains a NUL byte".to_owned())),
         Kind::Address if !is_address(text) => Err(wrong("not an address".to_owned())),
         Kind::Path | Kind::Address | Kind::Csv | Kind::Text | Kind::Secret | Kind::Member => {
             plain(Value::Text(text.to_owned()))
@@ -128,7 +128,7 @@ fn parse_int(key: &Key, text: &str) -> Option<(i64, Option<&'static str>)> {
         return None;
     }
     let number = i64::from_str_radix(digits, radix).ok()?;
-    let note = (radix == 8).then_some("read as an octal number, for it begins with 0");
+    let note = (radix == 8).then_some("read as an octal number, because it starts with 0");
     Some((if negative { -number } else { number }, note))
 }
 
@@ -138,7 +138,7 @@ const DECIMAL: [&str; 3] = ["preAllocSize", "commitLogCount", "cnxTimeout"];
 fn lenient_bool(text: &str) -> Parsed {
     let value = text.eq_ignore_ascii_case("true");
     let doubtful = !value && !text.eq_ignore_ascii_case("false");
-    let note = doubtful.then_some("read as false, for only true is true");
+    let note = doubtful.then_some("read as false, because any value other than true means false");
     Parsed { value: Value::Bool(value), note }
 }
 
@@ -147,8 +147,8 @@ fn yes_no(fallback: Fallback, text: &str) -> Parsed {
     let (value, note) = match (text, otherwise) {
         ("yes", _) => (true, None),
         ("no", _) => (false, None),
-        (_, true) => (true, Some("read as yes, for only no is no")),
-        (_, false) => (false, Some("read as no, for only yes is yes")),
+        (_, true) => (true, Some("read as yes, because any value other than no means yes")),
+        (_, false) => (false, Some("read as no, because any value other than yes means no")),
     };
     Parsed { value: Value::Bool(value), note }
 }

@@ -37,16 +37,16 @@ impl OpeningForm {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum OpeningError {
     /// It opens with neither an id nor a known version.
-    #[error("{0} is not a version of the election protocol")]
+    #[error("unknown election protocol version {0}")]
     UnknownVersion(i64),
     /// The addresses are empty, or longer than [`ADDRESSES_SIZE_MAX`].
-    #[error("addresses of {0} bytes are not allowed")]
+    #[error("invalid address length {0}")]
     BadLength(i32),
     /// One of the addresses is not `host:port`.
     #[error("{0:?} is not an address")]
     BadAddress(String),
     /// The bytes end early.
-    #[error("the opening ends early")]
+    #[error("the handshake is truncated")]
     Truncated,
 }
 

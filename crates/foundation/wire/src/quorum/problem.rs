@@ -33,7 +33,7 @@ pub struct MembershipError {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Problem {
     /// The key is none of a configuration.
-    #[error("no such key in a configuration")]
+    #[error("not a valid membership key")]
     UnknownKey,
     /// An id, a weight or a version is not a number.
     #[error("{0:?} is not a number")]
@@ -45,7 +45,7 @@ pub enum Problem {
     #[error("{0:?} is not a port")]
     BadPort(String),
     /// A port is not from 0 to 65535.
-    #[error("{0} is not a port: these go from 0 to 65535")]
+    #[error("{0} is not a port: the range is 0 to 65535")]
     PortOutOfRange(i32),
     /// The role is not known.
     #[error("{0:?} is neither participant nor observer")]
@@ -54,28 +54,28 @@ pub enum Problem {
     #[error("{0} cannot be both the quorum and the election port")]
     SamePorts(u16),
     /// Several addresses are not enabled.
-    #[error("several addresses need multiAddress.enabled")]
+    #[error("multiple addresses require multiAddress.enabled")]
     SeveralAddresses,
     /// The addresses of one server have different roles.
     #[error("all addresses must have the same role")]
     MixedRoles,
     /// A server is in more than one group.
-    #[error("server {0} is in another group already")]
+    #[error("server {0} is already in another group")]
     InSeveralGroups(i64),
     /// There are groups, and a participant is in none.
-    #[error("the server is a participant and in no group")]
+    #[error("the server is a participant but is not in any group")]
     InNoGroup,
     /// A group has a member that has no weight: it is neither a participant nor given one.
-    #[error("server {0} is no participant and has no weight")]
+    #[error("server {0} is not a participant and has no weight")]
     NoWeight(i64),
     /// A weight is negative, or a group's are too large together.
-    #[error("weights go from 0 to 2^63 - 1, together too")]
+    #[error("each weight and the sum of all weights must be between 0 and 2^63 - 1")]
     BadWeight,
     /// There are no participants.
     #[error("there are no participants")]
     NoParticipants,
     /// There are observers, and the only participant runs alone.
-    #[error("there are observers, and a single participant is no ensemble")]
+    #[error("an ensemble with observers needs more than one participant")]
     NoEnsemble,
     /// A joining server is not `server.N=` and a description.
     #[error("{0:?} is not server.N=description")]
@@ -84,7 +84,7 @@ pub enum Problem {
     #[error("a joining server needs a client port")]
     NoClientAddress,
     /// A joining server listens where another member does.
-    #[error("{address} is an address of server {of} already")]
+    #[error("{address} is already an address of server {of}")]
     AddressTaken {
         /// The address that both have.
         address: String,
@@ -92,10 +92,10 @@ pub enum Problem {
         of: i64,
     },
     /// Members with groups are only replaced as a whole.
-    #[error("members in groups can only be replaced as a whole")]
+    #[error("a membership with groups can only be replaced as a whole")]
     HasGroups,
     /// Too few participants would be left.
-    #[error("{voters} participants are too few, {needed} are needed")]
+    #[error("too few participants: {voters}, but {needed} are required")]
     TooFewVoters {
         /// How many participants there would be.
         voters: usize,

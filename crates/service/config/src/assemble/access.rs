@@ -63,7 +63,7 @@ fn providers(settings: &mut Settings) -> Vec<Provider> {
         }
     }
     for entry in unknown {
-        let text = format!("{}: without effect: the scheme of this class is unknown", entry.key);
+        let text = format!("{}: has no effect: the scheme of this class is unknown", entry.key);
         settings.warn(&entry.at, text);
     }
     providers
@@ -120,10 +120,10 @@ fn required_schemes(
         let wrong = match scheme.as_str() {
             "digest" if !digest => "DigestAuthenticationProvider.enabled is false".to_owned(),
             "sasl" if !further.sasl => NO_SASL_SCHEME.to_owned(),
-            "x509" if !further.x509 => "clients cannot connect by TLS".to_owned(),
-            "ensemble" => "the scheme ensemble proves no identity".to_owned(),
+            "x509" if !further.x509 => "clients cannot connect with TLS".to_owned(),
+            "ensemble" => "the scheme ensemble does not authenticate clients".to_owned(),
             "ip" | "digest" | "sasl" | "x509" => continue,
-            unknown => format!("there is no scheme {unknown:?}"),
+            unknown => format!("unknown scheme {unknown:?}"),
         };
         settings.reject(listed.key, &listed.entry, wrong, SCHEMES_ALLOWED.to_owned());
     }

@@ -39,7 +39,7 @@ fn read(settings: &mut Settings, outside: &Outside<'_>, setting: &Setting) -> Op
     let path =
         path.strip_prefix("file:").map_or(path, |path| path.strip_prefix("//").unwrap_or(path));
     let bytes = (outside.read)(&PathBuf::from(path));
-    let bytes = bytes.and_then(|bytes| bytes.ok_or_else(|| "there is no such file".to_owned()));
+    let bytes = bytes.and_then(|bytes| bytes.ok_or_else(|| "no such file".to_owned()));
     let bytes = match bytes {
         Ok(bytes) => bytes,
         Err(wrong) => {
@@ -64,7 +64,7 @@ fn clients(settings: &mut Settings, file: &File) -> Option<Users> {
     let name = settings.text("sasl.serverconfig").unwrap_or_default();
     let Some(section) = file.jaas.section(&name) else {
         let at = At { source: Arc::clone(&file.name), line: None };
-        settings.warn(&at, format!("no section {name}: clients cannot log in by SASL"));
+        settings.warn(&at, format!("no section {name}: clients cannot authenticate with SASL"));
         return None;
     };
     if is_kerberos(section) {
@@ -74,7 +74,7 @@ fn clients(settings: &mut Settings, file: &File) -> Option<Users> {
     if users.is_empty() {
         let at = At { source: Arc::clone(&file.name), line: Some(section.line) };
         let why = "it has no user_NAME options, and login modules are not run";
-        settings.warn(&at, format!("section {name}: nobody can log in: {why}"));
+        settings.warn(&at, format!("section {name}: no user can authenticate: {why}"));
     }
     if let Some(password) = settings.text(SUPER_PASSWORD_KEY) {
         match users.get_mut("super") {
@@ -82,7 +82,7 @@ fn clients(settings: &mut Settings, file: &File) -> Option<Users> {
             None => {
                 let at = settings.setting(SUPER_PASSWORD_KEY).map(|set| set.entry.at.clone())?;
                 let why = format!("the section {name} has no user_super");
-                settings.warn(&at, format!("{SUPER_PASSWORD_KEY}: without effect: {why}"));
+                settings.warn(&at, format!("{SUPER_PASSWORD_KEY}: has no effect: {why}"));
             }
         }
     }
@@ -217,7 +217,7 @@ fn tickets(
         }),
         Err(missing) => {
             if settings.bool(LEARNER_KEY) {
-                let wrong = format!("section {name} gives no tickets: {missing}");
+                let wrong = format!("section {name} cannot obtain Kerberos tickets: {missing}");
                 let allowed = "useKeyTab=true keyTab=\"FILE\" principal=\"NAME\"";
                 reject(settings, file, section, wrong, allowed);
             }

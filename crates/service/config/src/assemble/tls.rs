@@ -111,7 +111,7 @@ pub(super) fn versions(settings: &mut Settings, prefix: &str) -> Vec<Version> {
             let allowed = "TLSv1.2, TLSv1.3, or both".to_owned();
             settings.refuse(setting.key, &setting.entry, NO_OLD_VERSIONS, allowed);
         } else if !unknown.is_empty() {
-            let text = format!("{name}: {unknown} is left out: {NO_OLD_VERSIONS}");
+            let text = format!("{name}: {unknown} is ignored: {NO_OLD_VERSIONS}");
             settings.warn(&setting.entry.at, text);
         }
     }
@@ -153,4 +153,4 @@ pub(super) fn list(settings: &Settings, name: &str) -> Option<Vec<String>> {
     Some(text.split(',').map(|word| word.trim().to_owned()).collect())
 }
 
-const NO_OLD_VERSIONS: &str = "versions before TLSv1.2 are not safe, and not offered";
+const NO_OLD_VERSIONS: &str = "versions before TLSv1.2 are insecure and not supported";

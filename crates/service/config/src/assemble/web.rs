@@ -53,7 +53,8 @@ fn metrics(settings: &mut Settings) -> Option<MetricsPort> {
         if let Some(setting) = settings.setting("metricsProvider.className").cloned()
             && !WITHOUT_PORT.contains(&class.as_str())
         {
-            let text = format!("no such class here, so no port is opened; there is {PROMETHEUS}");
+            let text =
+                format!("unknown class, so no port is opened; the supported class is {PROMETHEUS}");
             settings.warn(&setting.entry.at, format!("metricsProvider.className: {text}"));
         }
         return None;

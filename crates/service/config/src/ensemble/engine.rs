@@ -28,10 +28,11 @@ pub(super) fn engine(settings: &mut Settings, committed: &Membership) -> Engine 
     }
     if !capabilities.has_oracle {
         let wrong = format!("{} has no oracle: it always needs a majority", capabilities.title);
-        settings.reject_key("oraclePath", &wrong, "to leave the key out");
+        settings.reject_key("oraclePath", &wrong, "omit the key");
     }
     if committed.has_groups() && !capabilities.has_groups {
-        let wrong = format!("{} decides by majorities, and there are groups", capabilities.title);
+        let wrong =
+            format!("{} uses majority quorums, but groups are configured", capabilities.title);
         let with_groups = EngineKind::ALL.into_iter().filter(|k| k.capabilities().has_groups);
         let names: Vec<&str> = with_groups.map(EngineKind::name).collect();
         settings.reject_key(
@@ -68,7 +69,7 @@ fn write_quorum(settings: &mut Settings, committed: &Membership) -> Option<u16> 
     let setting = settings.setting("quorate.paxos.writeQuorum").cloned()?;
     let wrong = format!("there are {voters} voters");
     if committed.version() > 0 {
-        let text = format!("{}: {wrong}, and all must have a write", setting.key.name);
+        let text = format!("{}: {wrong}, so all of them must accept each write", setting.key.name);
         settings.warn(&setting.entry.at, text);
         return u16::try_from(voters).ok();
     }
@@ -79,7 +80,7 @@ fn write_quorum(settings: &mut Settings, committed: &Membership) -> Option<u16> 
 /// Keys that only ZooKeeper's protocol knows, with the reason for the warning, in which `{}` is the
 /// engine. `syncLimit` is not among them, since the file of every ensemble has it.
 const OF_ZAB: &[(&str, &str)] = &[
-    ("observerMasterPort", "under {} observers learn from the leader"),
+    ("observerMasterPort", "with {} observers replicate from the leader"),
     ("fastleader.minNotificationInterval", ELECTIONS),
     ("fastleader.maxNotificationInterval", ELECTIONS),
     ("leader.maxTimeToWaitForEpoch", ELECTIONS),
@@ -91,18 +92,19 @@ const OF_ZAB: &[(&str, &str)] = &[
 /// Keys that only ZooKeeper's transaction logs know.
 const OF_TXN_LOGS: &[(&str, &str)] =
     &[("preAllocSize", JOURNAL), ("txnLogSizeLimitInKb", JOURNAL), ("forceSync", JOURNAL)];
-const ELECTIONS: &str = "{} has elections of its own";
-const LEARNERS: &str = "a {} leader sends its log as far as it has it in memory, else the state";
-const JOURNAL: &str = "{} has a journal of its own, in segments of 64 MiB, and always syncs it";
+const ELECTIONS: &str = "{} has its own election protocol";
+const LEARNERS: &str =
+    "a {} leader sends the log entries that it has in memory, or else a snapshot";
+const JOURNAL: &str = "{} has its own journal, in segments of 64 MiB, and always syncs it";
 
 /// A server that runs alone cannot have the engine of an ensemble.
 pub(super) fn reject_alone(settings: &mut Settings) {
     let default = EngineKind::ALL[0];
     if chosen(settings) != default {
         let allowed = format!(
-            "{default}, or servers of an ensemble (one alone with standaloneEnabled=false)"
+            "{default}, or the servers of an ensemble (a single one with standaloneEnabled=false)"
         );
-        settings.reject_key("engine", "this server runs alone", &allowed);
+        settings.reject_key("engine", "this server is standalone", &allowed);
     }
 }
 
@@ -116,6 +118,6 @@ fn chosen(settings: &Settings) -> EngineKind {
 pub(super) fn warn(settings: &mut Settings, key: &str, why: &str) {
     if let Some(setting) = settings.setting(key) {
         let at = setting.entry.at.clone();
-        settings.warn(&at, format!("{key}: without effect: {why}"));
+        settings.warn(&at, format!("{key}: has no effect: {why}"));
     }
 }

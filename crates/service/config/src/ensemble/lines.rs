@@ -28,7 +28,7 @@ pub(super) fn membership(
         let result = check(line, rules).and_then(|server| {
             let earlier = number(line).and_then(|id| seen.insert((row(line).name, id), line));
             if let Some(earlier) = earlier {
-                return Err(format!("it is there already: {} has {}", earlier.at, earlier.key));
+                return Err(format!("duplicate entry: {} has {}", earlier.at, earlier.key));
             }
             let Some(server) = server else { return Ok(()) };
             check_addresses(&server, &servers)?;
@@ -82,10 +82,10 @@ fn check(line: &Entry, rules: &Rules) -> Result<Option<Server>, String> {
         };
     }
     let id = number(line).filter(|id| *id >= 0);
-    let id = id.ok_or_else(|| format!("{:?} is not the number of a server", id_text(line)))?;
+    let id = id.ok_or_else(|| format!("{:?} is not a server id", id_text(line)))?;
     let server = Server::parse(id, &line.value, rules).map_err(|problem| problem.to_string())?;
     if peer_addresses(&server).any(|address| address.port == 0) {
-        return Err("at port 0 no other server would find it".to_owned());
+        return Err("other servers cannot connect to port 0".to_owned());
     }
     Ok(Some(server))
 }
@@ -96,7 +96,7 @@ fn check_addresses(server: &Server, others: &[Server]) -> Result<(), String> {
     for other in others {
         let taken = |address: &Address| addresses(other).any(|its| its.is_same(address));
         if let Some(address) = addresses(server).find(taken) {
-            return Err(format!("{address} is an address of server {} already", other.id()));
+            return Err(format!("{address} is already an address of server {}", other.id()));
         }
     }
     Ok(())

@@ -38,11 +38,13 @@ pub(super) fn my_id(
         (Some(Ok(id)), None) if i64::try_from(id).is_ok() => return Some(NodeId(id)),
         (Some(Ok(id)), Some(given)) if id == given => return Some(NodeId(id)),
         (None, Some(given)) => return Some(NodeId(given)),
-        (None, None) => "there is no such file, so this server does not know its number".to_owned(),
-        (Some(Ok(id)), Some(given)) => format!("it says {id}, and the command line says {given}"),
+        (None, None) => "no such file, so this server does not know its id".to_owned(),
+        (Some(Ok(id)), Some(given)) => {
+            format!("the file says {id}, but the command line says {given}")
+        }
         (Some(_), _) => {
             let shown: String = first.unwrap_or_default().chars().take(MY_ID_SHOWN_CHARS).collect();
-            format!("{shown:?} is not the number of a server")
+            format!("{shown:?} is not a server id")
         }
     };
     settings.errors.push(bad_my_id(&path, wrong));
@@ -58,7 +60,11 @@ pub(super) fn not_in_the_list(
     committed: &Membership,
 ) {
     let servers: Vec<String> = committed.servers().map(|server| server.id().to_string()).collect();
-    let wrong = format!("this server is {}, and the servers are {}", me.0, servers.join(", "));
+    let wrong = format!(
+        "this server's id is {}, but the configured servers are {}",
+        me.0,
+        servers.join(", ")
+    );
     let mut error = bad_my_id(&data_dir.join(MY_ID_FILE), wrong);
     if let (Error::Malformed { at, .. }, Some(_)) = (&mut error, outside.my_id) {
         *at = At { source: Arc::from("command line"), line: None };

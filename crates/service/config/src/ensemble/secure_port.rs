@@ -13,7 +13,7 @@ pub(super) fn take(settings: &mut Settings, line: &Entry, server: &Server) {
         return;
     }
     if settings.int_if_set(PORT).is_none() && !settings.mentions("ssl.keyStore.location") {
-        let text = "its client port for TLS stays closed: ssl.keyStore.location is not set";
+        let text = "its TLS client port stays closed: ssl.keyStore.location is not set";
         return settings.warn(&line.at, format!("{}: {text}", line.key));
     }
     settings.imply(PORT, &secure.port.to_string(), &line.at);

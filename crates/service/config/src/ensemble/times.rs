@@ -34,10 +34,10 @@ fn check_notifications(settings: &mut Settings) {
         return;
     }
     if let Some(setting) = settings.setting(NOTIFY_MAX).cloned() {
-        let wrong = format!("below {NOTIFY_MIN}, which is {min_ms} milliseconds");
+        let wrong = format!("less than {NOTIFY_MIN}, which is {min_ms} milliseconds");
         settings.reject(setting.key, &setting.entry, wrong, format!("{min_ms} or more"));
     } else if let Some(setting) = settings.setting(NOTIFY_MIN).cloned() {
-        let wrong = format!("above {NOTIFY_MAX}, which is {max_ms} milliseconds");
+        let wrong = format!("greater than {NOTIFY_MAX}, which is {max_ms} milliseconds");
         settings.reject(setting.key, &setting.entry, wrong, format!("{max_ms} or less"));
     }
 }
@@ -49,12 +49,12 @@ fn ticks(
     name: &'static str,
     default: u32,
 ) -> u32 {
-    let allowed = format!("a number of ticks, as {name}={default}");
+    let allowed = format!("a number of ticks, such as {name}={default}");
     match settings.int_if_set(name).map(u32::try_from) {
         Some(Ok(ticks)) if ticks > 0 => return ticks,
         Some(_) => {
             if let Some(setting) = settings.setting(name).cloned() {
-                let wrong = "an ensemble needs some time for it".to_owned();
+                let wrong = "must be greater than 0 in an ensemble".to_owned();
                 settings.reject(setting.key, &setting.entry, wrong, allowed);
             }
         }

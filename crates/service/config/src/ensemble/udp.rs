@@ -26,7 +26,7 @@ pub(super) fn udp(settings: &mut Settings, committed: &Membership) -> Option<Udp
     }
     let group = group(settings, committed);
     if !group.is_some_and(|group| group.ip().is_multicast()) {
-        warn(settings, INTERFACE, &format!("{GROUP} is no multicast address"));
+        warn(settings, INTERFACE, &format!("{GROUP} is not a multicast address"));
     }
     Some(Udp { group, interface: settings.text(INTERFACE), key_file })
 }
@@ -34,15 +34,17 @@ pub(super) fn udp(settings: &mut Settings, committed: &Membership) -> Option<Udp
 fn group(settings: &mut Settings, committed: &Membership) -> Option<SocketAddr> {
     let mut addresses = committed.servers().flat_map(|server| server.addresses());
     let wrong = match settings.text(GROUP)?.parse::<SocketAddr>() {
-        Err(_) => "no address with a port",
-        Ok(group) if group.port() == 0 || group.ip().is_unspecified() => "no address with a port",
+        Err(_) => "not an address with a port",
+        Ok(group) if group.port() == 0 || group.ip().is_unspecified() => {
+            "not an address with a port"
+        }
         Ok(group) if group.is_ipv6() && !group.ip().is_multicast() => "IPv6 has no broadcast",
         Ok(group) if addresses.any(|address| address.quorum_port == group.port()) => {
-            "a server has this port"
+            "a server already uses this port"
         }
         Ok(group) => return Some(group),
     };
-    let allowed = "a multicast or broadcast address with a port of its own, as 239.192.0.1:2889";
+    let allowed = "a multicast or broadcast address with its own port, such as 239.192.0.1:2889";
     settings.reject_key(GROUP, wrong, allowed);
     None
 }

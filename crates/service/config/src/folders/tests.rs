@@ -60,21 +60,21 @@ fn what_is_not_plain_is_said() {
         FILE,
         &[(OF_ZOOKEEPER, Holds::Database)],
         expect![[r#"
-        zoo.cfg line 2: dataDir=/v/däten: the folder is "/v/dÃ¤ten", for ZooKeeper reads this file as ISO-8859-1; to have it as it is written here, stop the server, rename the folder, and write dataDir=/v/d\u00e4ten
+        zoo.cfg line 2: dataDir=/v/däten: using the directory "/v/dÃ¤ten", because ZooKeeper reads this file as ISO-8859-1; to use the name as written, stop the server, rename the directory, and write dataDir=/v/d\u00e4ten
     "#]],
     );
     check(
         FILE,
         &[(WRITTEN, Holds::Database)],
         expect![[r#"
-        zoo.cfg line 2: dataDir=/v/däten: ZooKeeper would take "/v/dÃ¤ten", for it reads this file as ISO-8859-1; write dataDir=/v/d\u00e4ten, which names this folder for both
+        zoo.cfg line 2: dataDir=/v/däten: ZooKeeper would use "/v/dÃ¤ten", because it reads this file as ISO-8859-1; write dataDir=/v/d\u00e4ten, which names this directory for both
     "#]],
     );
     check(
         FILE,
         &[(IN_ASCII, Holds::Database)],
         expect![[r#"
-        zoo.cfg line 2: dataDir=/v/däten: the folder is "/v/d??ten", for it holds the data; ZooKeeper may take "/v/dÃ¤ten"
+        zoo.cfg line 2: dataDir=/v/däten: using the directory "/v/d??ten", because it holds the data; ZooKeeper may use "/v/dÃ¤ten"
     "#]],
     );
     let both = [(WRITTEN, Holds::Database), (OF_ZOOKEEPER, Holds::Database)];
@@ -82,7 +82,7 @@ fn what_is_not_plain_is_said() {
         FILE,
         &both,
         expect![[r#"
-        zoo.cfg line 2: dataDir=/v/däten: this can be "/v/dÃ¤ten" or "/v/däten", and both hold a database (ZooKeeper uses the first) (allowed: one of them: move the other away)
+        zoo.cfg line 2: dataDir=/v/däten: this can mean "/v/dÃ¤ten" or "/v/däten", and both hold a database (ZooKeeper uses the first) (allowed: one of them: move the other away)
     "#]],
     );
     let escaped = "clientPort=1\ndataDir=/v/d\\u00e4ten";
@@ -92,7 +92,7 @@ fn what_is_not_plain_is_said() {
         escaped,
         &[(OF_ZOOKEEPER, Holds::Database)],
         expect![[r#"
-        zoo.cfg line 2: dataDir=/v/däten: the folder is "/v/dÃ¤ten", for it holds the data; ZooKeeper may take "/v/däten"
+        zoo.cfg line 2: dataDir=/v/däten: using the directory "/v/dÃ¤ten", because it holds the data; ZooKeeper may use "/v/däten"
     "#]],
     );
 }

@@ -7,12 +7,12 @@ use super::{Key, ignored_unless, keys};
 
 pub(super) const ROWS: &[Key] = keys! {
     Property "audit.enable" LenientBool, Is("false"), Honoured,
-        "Whether there is an audit log, of all writes and of the server's start and stop";
+        "Enables the audit log of all writes and of server start and stop";
     Property "audit.impl.class" Text, Is(LOGGER),
-        ignored_unless(LOGGER, "there is one form of the audit log, that of ZooKeeper's own class"),
+        ignored_unless(LOGGER, "the audit log always has the format of ZooKeeper's default class"),
         "Class that writes the audit log";
     Own "quorate.audit.file" Path, Unset, Honoured,
-        "File of the audit log, which is rotated; without it the lines are in the server's log";
+        "Audit log file, which is rotated; if unset, audit lines go to the server's log";
 };
 
 const LOGGER: &str = "org.apache.zookeeper.audit.Slf4jAuditLogger";

@@ -7,49 +7,49 @@ use super::{Key, NO_ADMIN, ignored, ignored_unless, keys};
 
 pub(super) const ROWS: &[Key] = keys! {
     Property "DigestAuthenticationProvider.enabled" LenientBool, Is("true"), Honoured,
-        "Whether the digest scheme exists";
+        "Enables the digest scheme";
     Property "DigestAuthenticationProvider.digestAlg" Choice(DIGESTS), Is("SHA1"), Honoured,
-        "Hash of the digest scheme; must be the same on servers and clients";
+        "Hash algorithm of the digest scheme; must be the same on servers and clients";
     Property "DigestAuthenticationProvider.superDigest" Secret, Unset, Honoured,
         "The super user, as super:hash";
     Property "enforce.auth.enabled" LenientBool, Is("false"), Honoured,
-        "Whether a connection must authenticate before it may do anything";
+        "Whether a connection must authenticate before any other request";
     Property "enforce.auth.schemes" Csv, Unset, Honoured,
-        "Schemes of which a connection needs one";
+        "Schemes to enforce; a connection must authenticate with one of them";
     Property "superUser" Text, Unset, Honoured, "SASL name that becomes the super user";
-    Property "superUser.*" Text, Unset, Honoured, "Further SASL names of the super user";
+    Property "superUser.*" Text, Unset, Honoured, "Additional SASL names of the super user";
     Property "authProvider.*" Text, Unset, Honoured,
-        "Class of a further scheme: ZooKeeper's for x509, sasl and ensemble";
+        "Class of an additional scheme: ZooKeeper's classes for x509, sasl and ensemble";
     Property "sessionRequireClientSASLAuth" LenientBool, Is("false"), Honoured,
-        "Clients must log in by SASL";
+        "Clients must authenticate with SASL";
     Property "allowSaslFailedClients" LenientBool, Is("false"), Honoured,
-        "Clients whose SASL login failed stay connected";
+        "Clients that fail SASL authentication stay connected";
     Property "sasl.serverconfig" Text, Is("Server"), Honoured,
-        "Section of the JAAS file with the users of clients";
+        "Section of the JAAS file that lists the client users";
     Property "SASLAuthenticationProvider.superPassword" Secret, Unset, Honoured,
-        "Password of the SASL user super, in place of the one in the JAAS file";
+        "Password of the SASL user super; overrides the JAAS file";
     Bare "java.security.auth.login.config" Text, Unset, Honoured,
-        "JAAS file with the users of SASL logins and their passwords";
-    Property "letAnySaslUserDoX" Text, Unset, Honoured, "Id that every SASL user matches";
+        "JAAS file with the SASL users and their passwords";
+    Property "letAnySaslUserDoX" Text, Unset, Honoured, "ACL id that matches every SASL user";
     Property "requireKerberosConfig" Text, Unset, ignored(BY_LIBRARY), "Kerberos must be configured";
     Property "kinit" Text, Is("/usr/bin/kinit"), kerberos(None),
-        "Program that renews the tickets of a cache, by which this member logs in at others";
+        "Program that renews the cached tickets with which this member authenticates to its peers";
     Property "server.realm" Text, Unset, kerberos(None),
         "Kerberos realm of the other members, if quorum.auth.kerberos.servicePrincipal has none";
     Property "security.auth_to_local" Text, Is("DEFAULT"), kerberos(None),
-        "Rules that make users of Kerberos names";
+        "Rules that map Kerberos principals to users";
     Property "kerberos.removeHostFromPrincipal" LenientBool, Is("false"),
-        kerberos(Some("false")), "Shortens Kerberos names";
+        kerberos(Some("false")), "Removes the host from Kerberos principals";
     Property "kerberos.removeRealmFromPrincipal" LenientBool, Is("false"),
-        kerberos(Some("false")), "Shortens Kerberos names";
+        kerberos(Some("false")), "Removes the realm from Kerberos principals";
     Property "kerberos.canonicalizeHostNames" LenientBool, Is("false"),
-        ignored_unless("false", AS_WRITTEN), "Resolves the names of peers for Kerberos";
+        ignored_unless("false", AS_WRITTEN), "Canonicalizes the host names of peers for Kerberos";
     Property "ensembleAuthName" Csv, Unset, Honoured,
-        "Names of this ensemble that clients may ask for, by the scheme ensemble";
+        "Names of this ensemble that clients may request with the scheme ensemble";
     Property "IPAuthenticationProvider.usexforwardedfor" LenientBool, Is("false"),
         ignored_unless("false", NO_ADMIN), "Trusts X-Forwarded-For of HTTP requests";
     Property "fips-mode" LenientBool, Is("true"), Honoured,
-        "Whether certificates between servers are accepted whatever their names";
+        "Whether certificates between servers are accepted regardless of their names";
 };
 
 /// The names that the JDK knows.
@@ -78,18 +78,19 @@ const DIGESTS: &[&str] = &[
 
 pub(super) const BETWEEN_SERVERS: &[Key] = keys! {
     Own "quorum.auth.enableSasl" StrictBool, Is("false"), Honoured,
-        "Whether members can log in to each other by SASL";
+        "Enables SASL authentication between members";
     Own "quorum.auth.learnerRequireSasl" StrictBool, Is("false"), Honoured,
-        "Whether this server logs in at others";
+        "Whether this server authenticates to its peers";
     Own "quorum.auth.serverRequireSasl" StrictBool, Is("false"), Honoured,
-        "Whether others must log in here";
+        "Whether peers must authenticate to this server";
     Own "quorum.auth.learner.saslLoginContext" Text, Is("QuorumLearner"), Honoured,
-        "Section of the JAAS file by which this server logs in at others";
+        "Section of the JAAS file with which this server authenticates to its peers";
     Own "quorum.auth.server.saslLoginContext" Text, Is("QuorumServer"), Honoured,
-        "Section of the JAAS file by which members log in here";
+        "Section of the JAAS file against which peers are authenticated";
     Own "quorum.auth.kerberos.servicePrincipal" Text, Is("zkquorum/localhost"),
         kerberos(Some("zkquorum/localhost")),
-        "Kerberos name of the other members; in service/_HOST the second part is the host's name";
+        "Kerberos principal of the other members; in service/_HOST, _HOST is replaced by the host \
+         name";
 };
 
 /// Of keys that only logins by Kerberos need.
@@ -102,4 +103,4 @@ const fn kerberos(unless: Option<&'static str>) -> Disposition {
 }
 
 const BY_LIBRARY: &str = "the system's Kerberos library finds its configuration itself";
-const AS_WRITTEN: &str = "members have the Kerberos names that server.N gives them";
+const AS_WRITTEN: &str = "Kerberos principals use the host names as written in server.N";

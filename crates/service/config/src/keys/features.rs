@@ -8,35 +8,36 @@ use super::{Key, Kind, NO_COMPONENT, ignored, ignored_unless, int, keys};
 
 pub(super) const ROWS: &[Key] = keys! {
     Property "4lw.commands.whitelist" Csv, Is("srvr"), Honoured,
-        "Four-letter words that are answered, or *; srvr always is, isro in read-only mode";
+        "Four-letter words to enable, or *; srvr is always enabled, and isro in read-only mode";
     Bare "readonlymode.enabled" LenientBool, Is("false"), Honoured,
-        "Whether a member without a quorum serves reads; a standalone server only allows isro with it";
+        "Whether a member without a quorum serves reads; on a standalone server it only enables \
+         isro";
     Own "reconfigEnabled" StrictBool, Is("false"), Honoured,
-        "Whether reconfig is a known request";
+        "Enables the reconfig request";
     Property "extendedTypesEnabled" LenientBool, Is("false"), Honoured,
-        "Whether nodes with a time to live can be made";
+        "Enables TTL nodes";
     Property "emulate353TTLNodes" LenientBool, Is("false"), Honoured,
         "Whether TTL owners are read as release 3.5.3 wrote them";
     Bare "znode.container.checkIntervalMs" int(1, Milliseconds), Is("60000"), Honoured,
-        "Time between two looks for empty containers";
+        "Time between checks for empty containers";
     Bare "znode.container.maxPerMinute" int(1, Count), Is("10000"), Honoured,
-        "Containers deleted in a minute";
+        "Maximum containers deleted per minute";
     Bare "znode.container.maxNeverUsedIntervalMs" LONG_MILLISECONDS, Is("0"), Honoured,
         "A container that never had a child is deleted after this time; 0 is never";
     Property "enforceQuota" LenientBool, Is("false"), Honoured,
         "Whether hard quotas refuse writes";
-    Property "skipACL" YesNo, Is("no"), Honoured, "Whether every access check passes";
+    Property "skipACL" YesNo, Is("no"), Honoured, "Skips all ACL checks";
     Property "enableEagerACLCheck" LenientBool, Is("false"),
-        ignored_unless("false", "the leader checks access"),
-        "Learners check access before they forward";
+        ignored_unless("false", "the leader checks ACLs"),
+        "Learners check ACLs before forwarding a request";
     Own "jvm.pause.monitor" StrictBool, Is("false"), ignored_unless("false", NO_COMPONENT),
-        "Watches for pauses of the JVM";
+        "Monitors JVM pauses";
     Own "jvm.pause.info-threshold.ms" LONG_MILLISECONDS, Is("1000"), ignored(NO_COMPONENT),
-        "Pause that is logged";
+        "Pause length that is logged";
     Own "jvm.pause.warn-threshold.ms" LONG_MILLISECONDS, Is("10000"), ignored(NO_COMPONENT),
-        "Pause that is warned of";
+        "Pause length that is logged as a warning";
     Own "jvm.pause.sleep.time.ms" LONG_MILLISECONDS, Is("500"), ignored(NO_COMPONENT),
-        "Sleep of the monitor";
+        "Sleep time of the pause monitor";
 };
 
 const LONG_MILLISECONDS: Kind = Kind::Int { min: 0, max: i64::MAX / 1000, unit: Milliseconds };

@@ -13,93 +13,105 @@ use broadcast::EngineKind;
 use super::{INT_MAX, Key, Kind, NO_COMPONENT, any_int, ignored, ignored_unless, int, keys};
 
 pub(super) const ROWS: &[Key] = keys! {
-    Own "server.*" Member, Unset, Honoured, "A server of the ensemble; a single one runs alone";
-    Own "group.*" Text, Unset, Honoured, "Servers of a hierarchical quorum's group";
-    Own "weight.*" Text, Unset, Honoured, "Votes of a server in its group";
+    Own "server.*" Member, Unset, Honoured,
+        "A server of the ensemble; a single one runs standalone";
+    Own "group.*" Text, Unset, Honoured, "Servers in a group of a hierarchical quorum";
+    Own "weight.*" Text, Unset, Honoured, "Voting weight of a server in its group";
     Own "dynamicConfigFile" Path, Unset, Honoured,
-        "File with the servers, whose name ends in the version";
+        "File that lists the servers; its name ends in the version";
     Own "standaloneEnabled" StrictBool, Is("true"), Honoured,
-        "Whether a single server runs without a quorum";
+        "Whether a single server runs standalone, without a quorum";
     Own "engine" Choice(&EngineKind::NAMES), Is(EngineKind::NAMES[0]), Honoured,
-        "What orders transactions: ZooKeeper's protocol, or Raft, Paxos or Totem among Quorate servers; an extension";
+        "Replication protocol: ZooKeeper's ZAB, or Raft, Paxos or Totem among Quorate servers; an \
+         extension";
     Own "quorate.cluster" Text, Is("quorate"), Honoured,
-        "Name of the cluster: but for ZAB, members and data of another are refused; an extension";
+        "Cluster name; except with ZAB, members and data of another cluster are refused; an \
+         extension";
     Own "quorate.join" StrictBool, Is("false"), Honoured,
-        "But for ZAB: this server has no part in the ensemble until reconfig adds it; an extension";
+        "Not with ZAB: this server stays out of the ensemble until reconfig adds it; an extension";
     Own "quorate.leaseDriftPercent" int(0, Count), Unset, Honoured,
-        "Under Raft and Paxos: linearizable reads by a leader's lease, if no clock is faster by more; an extension";
+        "Raft and Paxos: enables linearizable reads by leader lease, assuming at most this clock \
+         drift; an extension";
     Own "quorate.paxos.writeQuorum" int(1, Count), Derived("a majority"), Honoured,
-        "Under Paxos: how many voters must have a write; a new leader needs all but one less; an extension";
+        "Paxos: number of voters that must accept a write; a new leader needs all voters minus \
+         this number, plus one; an extension";
     Own "quorate.paxos.priority" int(0, Count), Is("0"), Honoured,
-        "Under Paxos: the voter with the largest number leads; an extension";
+        "Paxos: the voter with the highest priority leads; an extension";
     Own "quorate.totem.transport" Choice(&["tcp", "udp"]), Is("tcp"), Honoured,
-        "Under Totem: what carries the token and the packets, at the quorum port; an extension";
+        "Totem: transport for the token and the packets, on the quorum port; an extension";
     Own "quorate.totem.group" Text, Unset, Honoured,
-        "Under Totem by UDP: the multicast or broadcast address and port for packets; an extension";
+        "Totem over UDP: multicast or broadcast address and port for packets; an extension";
     Own "quorate.totem.interface" Text, Unset, Honoured,
-        "Under Totem by multicast: the network interface, if not that of the route; an extension";
+        "Totem with multicast: network interface, if not the one that routing selects; an \
+         extension";
     Own "quorate.totem.keyFile" Path, Unset, Honoured,
-        "Under Totem by UDP: the shared keys that encrypt datagrams; an extension";
+        "Totem over UDP: file with the shared keys that encrypt datagrams; an extension";
     Own "peerType" Choice(&["participant", "observer"]), Is("participant"),
-        Inert("the server's own line says it; a difference is warned of"),
+        Inert("the server's own server.N line decides; a mismatch causes a warning"),
         "Whether this server votes";
     Own "electionAlg" Kind::Int { min: 3, max: 3, unit: Count }, Is("3"),
-        Inert("there is no other"), "Election algorithm";
+        Inert("there is only one algorithm"), "Election algorithm";
     Own "observerMasterPort" super::PORT, Is("0"), Honoured,
-        "Port for observers of a follower; where an observer looks for followers; 0 is none";
+        "Port on which a follower serves observers, and to which observers connect; 0 is none";
     Own "oraclePath" Path, Unset, Honoured,
-        "File that begins with 1 while this one of two servers may go on without the other";
+        "File that starts with 1 while this server of a pair may continue without the other";
     OwnOrProperty "multiAddress.enabled" StrictBool, Is("false"), Honoured,
-        "Several addresses for one server; all servers must agree";
+        "Allows multiple addresses per server; must be the same on all servers";
 };
 
 pub(super) const TUNING: &[Key] = keys! {
     Own "initLimit" int(0, Ticks), Derived("none in an ensemble's file; 10 without a file"),
-        Honoured, "Time to join a leader";
+        Honoured, "Timeout for connecting to and synchronizing with a leader";
     Own "syncLimit" int(0, Ticks), Derived("none in an ensemble's file; 5 without a file"),
-        Honoured, "Time without a sign of life";
+        Honoured, "Heartbeat timeout between a leader and its followers";
     Own "connectToLearnerMasterLimit" int(0, Ticks), Derived("initLimit"),
-        Inert("a leader that refuses is called for a second, then an election is held"),
-        "Time to connect to a leader; 0 is the default";
+        Inert(
+            "a refused connection to the leader is retried for a second, then a new election starts"
+        ),
+        "Timeout for connecting to a leader; 0 is the default";
     Own "localSessionsEnabled" StrictBool, Is("false"), Honoured,
-        "New sessions are known to their server alone";
+        "New sessions are local: only their server knows them";
     Own "localSessionsUpgradingEnabled" StrictBool, Is("false"), Honoured,
-        "Local sessions become global with their first ephemeral node, which else they may not make";
+        "Local sessions become global when they create an ephemeral node; otherwise they cannot \
+         create one";
     Own "quorate.reads" Choice(&["local", "linearizable"]), Is("local"), Honoured,
-        "What clients read: what their server has, or all that was acknowledged; an extension";
+        "Read consistency: the connected server's state, or all acknowledged writes; an extension";
     Own "syncEnabled" StrictBool, Is("true"), Honoured,
-        "Whether an observer keeps its state on the disk, or fetches it at each start; only over ZAB";
+        "Whether an observer stores its state on disk instead of fetching it at each start; ZAB \
+         only";
     Property "observer.syncEnabled" LenientBool, Derived("syncEnabled"), Honoured,
         "Overrides syncEnabled";
     Own "quorumListenOnAllIPs" StrictBool, Is("false"), Honoured,
-        "Peers may come by every address";
+        "Listens for peers on all addresses";
     OwnOrProperty "multiAddress.reachabilityCheckEnabled" StrictBool, Is("true"),
-        ignored(NO_REACHABILITY_CHECK), "Tries the addresses of a server";
+        ignored(NO_REACHABILITY_CHECK), "Checks which addresses of a server are reachable";
     OwnOrProperty "multiAddress.reachabilityCheckTimeoutMs" int(0, Milliseconds), Is("1000"),
-        ignored(NO_REACHABILITY_CHECK), "Time for such a trial";
+        ignored(NO_REACHABILITY_CHECK), "Timeout of the reachability check";
     Own "quorum.cnxn.threads.size" any_int(Count), Is("20"), ignored(NO_COMPONENT),
         "Threads for connections between servers";
     Property "tcpKeepAlive" LenientBool, Is("false"), Honoured, "TCP keepalive between servers";
     Property "cnxTimeout" int(1, Milliseconds), Is("5000"), Honoured,
-        "Time to connect for an election";
+        "Connect timeout for election connections";
     Property "quorumCnxnTimeoutMs" any_int(Milliseconds), Derived("tickTime x syncLimit"), Honoured,
-        "Time for the opening of an election connection; 0 and less is the default";
+        "Handshake timeout for election connections; 0 or less is the default";
     Property "electionPortBindRetry" any_int(Count), Is("3"),
-        ignored_unless("0", "binding the election port is tried until it succeeds"),
-        "Trials to bind the election port; 0 is for ever";
+        ignored_unless("0", "binding the election port is retried until it succeeds"),
+        "Attempts to bind the election port; 0 is unlimited";
     Property "fastleader.minNotificationInterval" int(1, Milliseconds), Is("200"), Honoured,
-        "Shortest time between votes";
+        "Minimum interval between election notifications";
     Property "fastleader.maxNotificationInterval" int(1, Milliseconds), Is("60000"), Honoured,
-        "Longest time between votes";
-    Property "leaderServes" YesNo, Is("yes"), Honoured, "Whether a leader has clients";
+        "Maximum interval between election notifications";
+    Property "leaderServes" YesNo, Is("yes"), Honoured, "Whether the leader accepts clients";
     Property "leader.maxConcurrentSnapSyncs" int(1, Count), Is("10"), Honoured,
-        "Snapshots sent to learners at a time: above it followers get theirs, observers wait";
+        "Maximum concurrent snapshot transfers to learners; above it observers wait, followers do \
+         not";
     Property "leader.maxConcurrentDiffSyncs" int(1, Count), Is("100"), Honoured,
-        "Differences sent to learners at a time: above it followers get theirs, observers wait";
+        "Maximum concurrent diff transfers to learners; above it observers wait, followers do not";
     Property "leader.maxTimeToWaitForEpoch" any_int(Milliseconds), Is("-1"), Honoured,
-        "Time in which a new leader waits for a voter that looks for another; less than 0 is off";
+        "How long a new leader waits for a voter that is looking for another leader; less than 0 \
+         is off";
     Property "leader.ackLoggingFrequency" any_int(Count), Is("1000"), Honoured,
-        "One proposal in so many counts for ack_latency; 0 and less is none";
+        "Samples one in this many proposals for ack_latency; 0 or less is none";
     Property "leader.closeSocketAsync" LenientBool, Is("false"), Inert(IN_BACKGROUND),
         "Closes links in the background";
     Property "learner.closeSocketAsync" LenientBool, Is("false"), Inert(IN_BACKGROUND),
@@ -107,22 +119,23 @@ pub(super) const TUNING: &[Key] = keys! {
     Property "learner.asyncSending" LenientBool, Is("false"), Inert(IN_BACKGROUND),
         "Sends in the background";
     Property "leaderConnectDelayDuringRetryMs" int(1, Milliseconds), Is("100"), Honoured,
-        "Longest time between trials to connect to a leader";
+        "Maximum delay between attempts to connect to a leader";
     Property "observer.reconnectDelayMs" any_int(Milliseconds), Is("0"), Inert(NO_DELAY_NEEDED),
-        "Longest wait of an observer before it comes back; added to the next";
+        "Maximum delay before an observer reconnects; added to observer.election.DelayMs";
     Property "observer.election.DelayMs" any_int(Milliseconds), Is("200"), Inert(NO_DELAY_NEEDED),
-        "Longest wait of an observer before it looks for a leader";
+        "Maximum delay before an observer looks for a leader";
     Property "observerMaster.sizeLimit" any_int(Bytes), Is("33554432"),
-        Inert("what an observer lacks comes from the history that is kept for all learners"),
-        "Transactions kept for observers";
+        Inert("observers catch up from the history that is kept for all learners"),
+        "Size of the transactions kept for observers";
     Property "follower.skipLearnerRequestToNextProcessor" LenientBool, Is("false"),
         ignored_unless("false", NO_COMPONENT), "Shortens a follower's pipeline";
     Property "forward_learner_requests_to_commit_processor_disabled" LenientBool, Is("false"),
         ignored_unless("false", NO_COMPONENT), "Shortens a leader's pipeline";
     Property "snapshotSizeFactor" Decimal, Is("0.33"), Honoured,
-        "How much log a leader sends before it prefers a snapshot; less than 0 is none from disk";
+        "How much log a leader sends before it prefers a snapshot; less than 0 sends no log from \
+         disk";
     Property "forceSnapshotSync" LenientBool, Is("false"), Honoured,
-        "Makes every synchronization a snapshot";
+        "Always synchronizes learners with a snapshot";
     Property "commitProcessor.numWorkerThreads" any_int(Count), Unset, ignored(NO_COMPONENT),
         "Threads that serve reads";
     Property "commitProcessor.maxReadBatchSize" any_int(Count), Is("-1"), ignored(NO_COMPONENT),
@@ -130,14 +143,14 @@ pub(super) const TUNING: &[Key] = keys! {
     Property "commitProcessor.maxCommitBatchSize" any_int(Count), Is("1"), ignored(NO_COMPONENT),
         "Writes between two reads";
     Property "commitProcessor.shutdownTimeout" Kind::Int { min: 0, max: INT_MAX, unit: Milliseconds },
-        Is("5000"), ignored(NO_COMPONENT), "Wait for those threads at the end";
+        Is("5000"), ignored(NO_COMPONENT), "Shutdown timeout of the commit processor's threads";
     Bare "leader.nodelay" LenientBool, Is("true"), ignored_unless("true", NO_DELAY),
         "TCP_NODELAY on a leader's links";
     Bare "follower.nodelay" LenientBool, Is("true"), ignored_unless("true", NO_DELAY),
         "TCP_NODELAY on a follower's link";
 };
 
-const NO_REACHABILITY_CHECK: &str = "an address that does not answer is found by connecting to it";
+const NO_REACHABILITY_CHECK: &str = "an unreachable address is detected when connecting to it";
 const IN_BACKGROUND: &str = "links are always written and closed in the background";
 const NO_DELAY: &str = "TCP_NODELAY is always on between servers";
-const NO_DELAY_NEEDED: &str = "observers come back at once, and pause when they are turned away";
+const NO_DELAY_NEEDED: &str = "observers reconnect immediately, and back off when they are refused";

@@ -25,38 +25,40 @@ pub(super) const ROWS: &[Key] = tls! {
     both "keyStore.location" Text, Unset, Honoured, "File with the certificate and its key";
     both "keyStore.password" Secret, Unset, Honoured, "Password of the key store";
     both "keyStore.passwordPath" Text, Unset, Honoured, "File with the password of the key store";
-    both "keyStore.type" FORMATS, Unset, Honoured, "Format of the key store, else by its extension";
+    both "keyStore.type" FORMATS, Unset, Honoured,
+        "Format of the key store; by default taken from its extension";
     both "trustStore.location" Text, Unset, Honoured, "File with the trusted certificates";
     both "trustStore.password" Secret, Unset, Honoured, "Password of the trust store";
     both "trustStore.passwordPath" Text, Unset, Honoured,
         "File with the password of the trust store";
     both "trustStore.type" FORMATS, Unset, Honoured,
-        "Format of the trust store, else by its extension";
+        "Format of the trust store; by default taken from its extension";
     both "protocol" Choice(&["TLSv1.3", "TLS", "TLSv1.2"]), Is("TLSv1.3"), Honoured,
-        "If set, the only version of TLS for clients; between servers the newest one";
+        "If set, the only TLS version for clients, and the newest one between servers";
     both "enabledProtocols" Csv, Derived("TLSv1.2 up to protocol"), Honoured,
-        "Versions of TLS that are allowed";
-    both "ciphersuites" Csv, Derived("all that the TLS library has"), Honoured,
-        "Cipher suites that are allowed";
+        "Allowed TLS versions";
+    both "ciphersuites" Csv, Derived("all that the TLS library supports"), Honoured,
+        "Allowed cipher suites";
     both "hostnameVerification" LenientBool, Is("true"), Honoured,
-        "Checks the name of the server; between servers only if it is set, or fips-mode is false";
+        "Verifies the server's host name; between servers only if set explicitly or if fips-mode \
+         is false";
     both "clientHostnameVerification" LenientBool, Derived("true between servers, else false"),
-        Honoured, "Checks the name of the client too; needs hostnameVerification";
+        Honoured, "Also verifies the client's host name; needs hostnameVerification";
     both "allowReverseDnsLookup" LenientBool, Derived("true between servers, else false"),
-        Honoured, "Whether the name of a peer may come from the DNS";
+        Honoured, "Whether a peer's name may be found by reverse DNS lookup";
     both "crl" LenientBool, Unset, Honoured, "Checks the revocation lists that certificates name";
     both "crl.location" Path, Unset, Honoured,
-        "File with revocation lists, which are then not fetched; an extension";
+        "File with revocation lists to use instead of fetching them; an extension";
     both "ocsp" LenientBool, Is("false"), Honoured,
-        "Asks the responders that certificates name, and the lists if they cannot tell";
+        "Queries the OCSP responders that certificates name, and falls back to revocation lists";
     both "clientAuth" Choice(&["need", "want", "none"]), Is("need"), Honoured,
         "Whether a client needs a certificate";
     both "handshakeDetectionTimeoutMillis" int(1, Milliseconds), Is("5000"), Honoured,
-        "Time to tell TLS from plain text";
+        "Timeout for detecting whether a connection uses TLS";
     both "context.supplier.class" Text, Unset, refused("it is a Java class"),
-        "Class that makes the TLS context";
+        "Class that creates the TLS context";
     client "authProvider" Text, Is("x509"),
-        refused_unless("x509", "another way to read certificates would be a Java class"),
+        refused_unless("x509", "a custom certificate provider would be a Java class"),
         "Scheme that reads client certificates";
     client "sslProvider" Text, Is("JDK"), Inert("the TLS library is rustls"), "TLS library";
 };
@@ -78,11 +80,11 @@ pub(super) const CLIENTS: &[Key] = keys! {
     Own "secureClientPortAddress" Address, Is("0.0.0.0"), Honoured,
         "Address of secureClientPort";
     Property "client.portUnification" LenientBool, Is("false"), Honoured,
-        "Plain text and TLS on clientPort";
+        "Accepts plaintext and TLS on clientPort";
     Property "client.certReload" LenientBool, Is("false"), Honoured,
-        "Reads changed certificates while running";
+        "Reloads changed certificates at runtime";
     Property "netty.server.outstandingHandshake.limit" any_int(Count), Is("-1"), Honoured,
-        "TLS handshakes at a time; 0 and less is no limit";
+        "Maximum concurrent TLS handshakes; 0 or less is no limit";
     Property "netty.server.earlyDropSecureConnectionHandshakes" LenientBool, Is("false"), Honoured,
         "Drops TLS handshakes while not serving";
     Property "X509AuthenticationProvider.superUser" Text, Unset, Honoured,
@@ -92,7 +94,7 @@ pub(super) const CLIENTS: &[Key] = keys! {
 pub(super) const BETWEEN_SERVERS: &[Key] = keys! {
     Own "sslQuorum" StrictBool, Is("false"), Honoured, "TLS between servers";
     Own "portUnification" StrictBool, Is("false"), Honoured,
-        "Accepts plain text and TLS between servers";
+        "Accepts plaintext and TLS between servers";
     Own "sslQuorumReloadCertFiles" StrictBool, Is("false"), Honoured,
-        "Reads changed certificates while running";
+        "Reloads changed certificates at runtime";
 };

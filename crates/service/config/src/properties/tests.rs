@@ -74,8 +74,8 @@ fn each_bad_escape_is_an_error_of_its_line() {
             2: "b" = "ok"
             zoo.cfg line 1: malformed \uXXXX escape (allowed: \u with 4 hex digits, or \\ for a backslash)
             zoo.cfg line 3: malformed \uXXXX escape (allowed: \u with 4 hex digits, or \\ for a backslash)
-            zoo.cfg line 4: \ud83d is half of a surrogate pair (allowed: \u with 4 hex digits, or \\ for a backslash)
-            zoo.cfg line 5: \udc00 is half of a surrogate pair (allowed: \u with 4 hex digits, or \\ for a backslash)
+            zoo.cfg line 4: \ud83d is an unpaired surrogate (allowed: \u with 4 hex digits, or \\ for a backslash)
+            zoo.cfg line 5: \udc00 is an unpaired surrogate (allowed: \u with 4 hex digits, or \\ for a backslash)
             zoo.cfg line 6: malformed \uXXXX escape (allowed: \u with 4 hex digits, or \\ for a backslash)
         "#]],
     );
@@ -115,7 +115,7 @@ fn limits_are_errors() {
     assert_eq!(over.entries.len(), ENTRIES_MAX);
     assert_eq!(
         over.errors[0].to_string(),
-        "zoo.cfg line 4097: one entry too many (allowed: at most 4096 entries)"
+        "zoo.cfg line 4097: too many entries (allowed: at most 4096 entries)"
     );
 }
 

@@ -73,7 +73,7 @@ impl<'a> Shell<'a> {
     fn run(&mut self, path: &str, bytes: &[u8]) {
         (self.script, self.depth) = (Arc::from(path), 0);
         if bytes.len() > FILE_SIZE_MAX_BYTES {
-            let wrong = format!("it has more than {FILE_SIZE_MAX_BYTES} bytes");
+            let wrong = format!("it is larger than {FILE_SIZE_MAX_BYTES} bytes");
             return self.warn_of_script(path, &wrong);
         }
         let text = match java_config::decode(bytes).map(Letters::into_plain) {
@@ -90,8 +90,8 @@ impl<'a> Shell<'a> {
             self.command(command);
         }
         if let Some(line) = end {
-            let text = "a quote, a bracket or a text (<<) begins here that is not understood: \
-                        flags from here on are not read";
+            let text = "cannot parse the quote, bracket or here-document (<<) that starts here: \
+                        later flags are not read";
             self.warn(line, text.to_owned());
         }
     }
@@ -213,8 +213,9 @@ impl<'a> Shell<'a> {
         for word in flags::split(pieces).into_iter().filter(|word| !word.is_whole) {
             if could_set_a_property(&word) {
                 let shown = word.text.split('=').next().unwrap_or_default();
-                let what = if shown.is_empty() { "what stands here" } else { shown };
-                let text = format!("{name}: {what} is not read, for only a shell can work it out");
+                let what = if shown.is_empty() { "this value" } else { shown };
+                let text =
+                    format!("{name}: {what} is not read, because only a shell can evaluate it");
                 self.warnings.push(Warning { at: word.at, text: format!("{text}; {INSTEAD}") });
             }
         }
@@ -227,7 +228,7 @@ impl<'a> Shell<'a> {
         };
         let before = self.copy(name).unwrap_or_default();
         if properties(pieces) != properties(&before) {
-            let text = format!("{name}: not read, for a condition decides about it; {INSTEAD}");
+            let text = format!("{name}: not read, because it depends on a condition; {INSTEAD}");
             self.warn(line, text);
         }
     }
@@ -315,4 +316,4 @@ const OF_THE_SHELL: [&str; 10] = [
 /// Commands that set no variable.
 const HARMLESS: [&str; 9] = ["echo", "printf", "[", "[[", "test", "ulimit", "umask", "mkdir", "cd"];
 
-const INSTEAD: &str = "write such flags out, or pass them in the environment";
+const INSTEAD: &str = "write such flags literally, or pass them in the environment";

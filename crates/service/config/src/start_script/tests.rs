@@ -152,52 +152,52 @@ fn what_only_a_shell_can_know_is_named_where_flags_could_be_lost() {
     check(
         "NAME=`hostname`\nJVMFLAGS=\"$JVMFLAGS\n -Dzookeeper.superUser=$NAME -Dzookeeper.snapCount=6\"",
         expect![[r#"
-            /conf/java.env line 3: JVMFLAGS: -Dzookeeper.superUser is not read, for only a shell can work it out; write such flags out, or pass them in the environment
-            /conf/java.env line 3: zookeeper.snapCount: set twice; the last one holds
+            /conf/java.env line 3: JVMFLAGS: -Dzookeeper.superUser is not read, because only a shell can evaluate it; write such flags literally, or pass them in the environment
+            /conf/java.env line 3: zookeeper.snapCount: set twice; the last value is used
             snapCount=6"#]],
     );
     check(
         "if [ -n \"$A\" ]\nthen\n  JVMFLAGS=\"$JVMFLAGS -Dzookeeper.snapCount=7\"\nfi",
         expect![[r#"
-            /conf/java.env line 3: JVMFLAGS: not read, for a condition decides about it; write such flags out, or pass them in the environment
+            /conf/java.env line 3: JVMFLAGS: not read, because it depends on a condition; write such flags literally, or pass them in the environment
             snapCount=5"#]],
     );
     check(
         "[ -n \"$A\" ] && JVMFLAGS=-Dzookeeper.snapCount=7",
         expect![[r#"
-        /conf/java.env line 1: JVMFLAGS: not read, for a condition decides about it; write such flags out, or pass them in the environment
+        /conf/java.env line 1: JVMFLAGS: not read, because it depends on a condition; write such flags literally, or pass them in the environment
         snapCount=5"#]],
     );
     check(
         ". /etc/default/zookeeper\nJVMFLAGS=$(cat flags)",
         expect![[r#"
-        /conf/java.env line 1: . is not run: flags that it sets are not read; write such flags out, or pass them in the environment
-        /conf/java.env line 2: JVMFLAGS: what stands here is not read, for only a shell can work it out; write such flags out, or pass them in the environment
+        /conf/java.env line 1: . is not run: flags that it sets are not read; write such flags literally, or pass them in the environment
+        /conf/java.env line 2: JVMFLAGS: this value is not read, because only a shell can evaluate it; write such flags literally, or pass them in the environment
         snapCount=100000"#]],
     );
     check(
         "add() {\n JVMFLAGS=\"$JVMFLAGS $1\"\n}\nadd -Dzookeeper.snapCount=7",
         expect![[r#"
-        /conf/java.env line 2: JVMFLAGS: not read, for a condition decides about it; write such flags out, or pass them in the environment
-        /conf/java.env line 4: add is not run: flags that it sets are not read; write such flags out, or pass them in the environment
+        /conf/java.env line 2: JVMFLAGS: not read, because it depends on a condition; write such flags literally, or pass them in the environment
+        /conf/java.env line 4: add is not run: flags that it sets are not read; write such flags literally, or pass them in the environment
         snapCount=5"#]],
     );
     check(
         "JVMFLAGS=-Dzookeeper.snapCount=7\nA='open",
         expect![[r#"
-        /conf/java.env line 2: a quote, a bracket or a text (<<) begins here that is not understood: flags from here on are not read
+        /conf/java.env line 2: cannot parse the quote, bracket or here-document (<<) that starts here: later flags are not read
         snapCount=7"#]],
     );
     check(
         "cat > x <<END\nJVMFLAGS=-Dzookeeper.snapCount=7\nEND",
         expect![[r#"
-        /conf/java.env line 1: a quote, a bracket or a text (<<) begins here that is not understood: flags from here on are not read
+        /conf/java.env line 1: cannot parse the quote, bracket or here-document (<<) that starts here: later flags are not read
         snapCount=5"#]],
     );
     check(
         "JVMFLAGS=(-Dzookeeper.snapCount=7)",
         expect![[r#"
-        /conf/java.env line 1: JVMFLAGS: what stands here is not read, for only a shell can work it out; write such flags out, or pass them in the environment
+        /conf/java.env line 1: JVMFLAGS: this value is not read, because only a shell can evaluate it; write such flags literally, or pass them in the environment
         snapCount=100000"#]],
     );
 }
@@ -207,17 +207,17 @@ fn a_flag_has_the_line_in_which_it_stands() {
     check(
         "export JVMFLAGS=\"\n -Dzookeeper.snapCount=x\n -Dzookeeper.foo=1\n -Dsnapcount=7\"",
         expect![[r#"
-            /conf/java.env line 2: zookeeper.snapCount=x: not a whole number, so it counts as not set (default 100000)
-            /conf/java.env line 3: zookeeper.foo: not a known key, and without effect
-            /conf/java.env line 4: without effect, for there is no JVM: -Dsnapcount
+            /conf/java.env line 2: zookeeper.snapCount=x: not a whole number, so it is treated as unset (default 100000)
+            /conf/java.env line 3: zookeeper.foo: unknown key, ignored
+            /conf/java.env line 4: no effect, because there is no JVM: -Dsnapcount
             snapCount=100000"#]],
     );
     check(
         "JVMFLAGS='-Dzookeeper.skipACL=\"yes\" -Dzookeeper.readonlymode.enabled=true'",
         expect![[r#"
-            /conf/java.env line 1: zookeeper.skipACL: the quotes are part of the value, as for ZooKeeper
-            /conf/java.env line 1: zookeeper.readonlymode.enabled: not a known key, and without effect; did you mean readonlymode.enabled?
-            /conf/java.env line 1: zookeeper.skipACL="yes": read as no, for only yes is yes
+            /conf/java.env line 1: zookeeper.skipACL: the quotes are part of the value, as in ZooKeeper
+            /conf/java.env line 1: zookeeper.readonlymode.enabled: unknown key, ignored; did you mean readonlymode.enabled?
+            /conf/java.env line 1: zookeeper.skipACL="yes": read as no, because any value other than yes means no
             snapCount=100000"#]],
     );
 }
@@ -231,7 +231,7 @@ fn values_do_not_grow_without_end() {
     check(
         &script,
         expect![[r#"
-            /conf/java.env line 5002: JVMFLAGS: -Da is not read, for only a shell can work it out; write such flags out, or pass them in the environment
+            /conf/java.env line 5002: JVMFLAGS: -Da is not read, because only a shell can evaluate it; write such flags literally, or pass them in the environment
             snapCount=8"#]],
     );
 }

@@ -137,8 +137,8 @@ fn load(text: &[u8]) -> Result<Loaded, Errors> {
 fn try_sample(key: &Key, name: &str) -> Result<(Config, Vec<Warning>), Errors> {
     let line = properties::write_entry(name, &sample(key));
     let loaded = load(&base(key, &line))?;
-    let repeats = |warning: &Warning| warning.text.contains("set before");
-    let is_even = |warning: &Warning| warning.text.contains("survive no more failures");
+    let repeats = |warning: &Warning| warning.text.contains("already set in line");
+    let is_even = |warning: &Warning| warning.text.contains("tolerate no more failures");
     let warnings = loaded.warnings.into_iter().filter(|w| !repeats(w) && !is_even(w)).collect();
     Ok((loaded.config, warnings))
 }
@@ -184,7 +184,7 @@ fn ignored_keys_change_nothing_and_give_one_warning() {
         let line = properties::write_entry(&name, &value);
         let loaded = load(&base(key, &line)).expect(key.name);
         assert_eq!(loaded.warnings.len(), 1, "{name}: {:?}", loaded.warnings);
-        assert_eq!(loaded.warnings[0].text, format!("{name}: without effect: {reason}"));
+        assert_eq!(loaded.warnings[0].text, format!("{name}: has no effect: {reason}"));
         let lines = base(key, "").split(|byte| *byte == b'\n').count() - 1;
         assert_eq!(loaded.warnings[0].at.line, u32::try_from(lines).ok(), "{name}");
         assert_eq!(loaded.config, without_sample(key), "{name}");
@@ -269,9 +269,9 @@ fn help_and_compat_rows_come_from_the_table() {
     expect![[r#"
         Storage
           dataDir: a path; required
-              Folder of the snapshots, of myid and of the epoch files. Honoured.
+              Directory for snapshots, myid and the epoch files. Honoured.
           dataLogDir: a path; default: dataDir
-              Folder of the transaction logs. Honoured.
+              Directory for transaction logs. Honoured.
           autopurge.snapRetainCount: -2147483648 to 2147483647; default 3
               Snapshots that purging keeps; less than 3 becomes 3. Honoured.
           autopurge.purgeInterval: a whole number of hours, or one with ms, s, m, h or d; default 0
@@ -282,8 +282,8 @@ fn help_and_compat_rows_come_from_the_table() {
     let shown: Vec<String> = shown.iter().filter_map(|name| some(name)).collect();
     expect![[r#"
         | `tickTime` | - | 1 to 2147483647 milliseconds | default 3000 | Honoured | Base unit of time |
-        | `jute.maxbuffer` | `jute.maxbuffer` | 1 to 2147483647 bytes | default 1048575 | Honoured | Largest request; must be the same on servers and clients |
-        | `forceSync` | `zookeeper.forceSync` | yes or no | default yes | Honoured | Whether a write waits for the disk; no risks acknowledged data |
-        | `server.*` | - | host:port:port[:role][;[host:]port] | no default | Honoured | A server of the ensemble; a single one runs alone |
-        | `client.portUnification` | `zookeeper.client.portUnification` | true or false | default false | Honoured | Plain text and TLS on clientPort |"#]].assert_eq(&shown.join("\n"));
+        | `jute.maxbuffer` | `jute.maxbuffer` | 1 to 2147483647 bytes | default 1048575 | Honoured | Maximum request size; must be the same on servers and clients |
+        | `forceSync` | `zookeeper.forceSync` | yes or no | default yes | Honoured | Whether a write waits for fsync; with no, acknowledged data can be lost |
+        | `server.*` | - | host:port:port[:role][;[host:]port] | no default | Honoured | A server of the ensemble; a single one runs standalone |
+        | `client.portUnification` | `zookeeper.client.portUnification` | true or false | default false | Honoured | Accepts plaintext and TLS on clientPort |"#]].assert_eq(&shown.join("\n"));
 }

@@ -80,7 +80,7 @@ fn standalone_enabled_decides_about_a_single_participant() {
         &format!("{one}server.2=b:2888:3888:observer"),
         expect![[r#"
         refused
-        zoo.cfg line 5: server.1=a:2888:3888: there are observers, and a single participant is no ensemble (allowed: two participants or more, or standaloneEnabled=false with one)
+        zoo.cfg line 5: server.1=a:2888:3888: an ensemble with observers needs more than one participant (allowed: two participants or more, or standaloneEnabled=false with one)
     "#]],
     );
     check(
@@ -101,14 +101,14 @@ fn standalone_enabled_decides_about_a_single_participant() {
         "initLimit=1\nsyncLimit=1\nserver.1=a:1:2\nserver.2=b:1:2",
         expect![[r#"
         accepted
-        zoo.cfg line 5: 2 participants survive no failure: 3 are needed for that
+        zoo.cfg line 5: 2 participants cannot tolerate a failure: at least 3 are needed
     "#]],
     );
     check(
         &format!("{THREE}server.4=d:1:2"),
         expect![[r#"
         accepted
-        zoo.cfg line 5: 4 participants survive no more failures than 3
+        zoo.cfg line 5: 4 participants tolerate no more failures than 3
     "#]],
     );
 }
@@ -122,20 +122,20 @@ fn every_broken_line_is_told() {
         lines,
         expect![[r#"
             refused
-            zoo.cfg line 5: server.x=a:1:2: "x" is not the number of a server (allowed: server.N=host:port:port[:role][;[host:]port])
-            zoo.cfg line 6: server.-3=c:1:2: "-3" is not the number of a server (allowed: server.N=host:port:port[:role][;[host:]port])
-            zoo.cfg line 7: server.4=d:0:2: at port 0 no other server would find it (allowed: server.N=host:port:port[:role][;[host:]port])
+            zoo.cfg line 5: server.x=a:1:2: "x" is not a server id (allowed: server.N=host:port:port[:role][;[host:]port])
+            zoo.cfg line 6: server.-3=c:1:2: "-3" is not a server id (allowed: server.N=host:port:port[:role][;[host:]port])
+            zoo.cfg line 7: server.4=d:0:2: other servers cannot connect to port 0 (allowed: server.N=host:port:port[:role][;[host:]port])
             zoo.cfg line 9: server.6=f:7:7: 7 cannot be both the quorum and the election port (allowed: server.N=host:port:port[:role][;[host:]port])
-            zoo.cfg line 10: server.7=g:1:70000: 70000 is not a port: these go from 0 to 65535 (allowed: server.N=host:port:port[:role][;[host:]port])
-            zoo.cfg line 11: server.8=h:1:2|i:1:2: several addresses need multiAddress.enabled (allowed: server.N=host:port:port[:role][;[host:]port])
+            zoo.cfg line 10: server.7=g:1:70000: 70000 is not a port: the range is 0 to 65535 (allowed: server.N=host:port:port[:role][;[host:]port])
+            zoo.cfg line 11: server.8=h:1:2|i:1:2: multiple addresses require multiAddress.enabled (allowed: server.N=host:port:port[:role][;[host:]port])
             zoo.cfg line 12: group.1=1:x: "x" is not a number (allowed: group.G=N:N:..., each server in one group)
-            zoo.cfg line 13: group.2=2:2: server 2 is in another group already (allowed: group.G=N:N:..., each server in one group)
-            zoo.cfg line 14: weight.1=-1: weights go from 0 to 2^63 - 1, together too (allowed: weight.N=a whole number, at least 0)
-            zoo.cfg line 15: server.1=z:1:2: it is there already in line 3, and says something else (allowed: one line for each)
-            zoo.cfg line 15: server.1=z:1:2: it is there already: zoo.cfg line 4 has server.01 (allowed: server.N=host:port:port[:role][;[host:]port])
+            zoo.cfg line 13: group.2=2:2: server 2 is already in another group (allowed: group.G=N:N:..., each server in one group)
+            zoo.cfg line 14: weight.1=-1: each weight and the sum of all weights must be between 0 and 2^63 - 1 (allowed: weight.N=a whole number, at least 0)
+            zoo.cfg line 15: server.1=z:1:2: already set in line 3 to a different value (allowed: one line per key)
+            zoo.cfg line 15: server.1=z:1:2: duplicate entry: zoo.cfg line 4 has server.01 (allowed: server.N=host:port:port[:role][;[host:]port])
             zoo.cfg line 16: server.9=i:1:2:leader: "leader" is neither participant nor observer (allowed: server.N=host:port:port[:role][;[host:]port])
-            zoo.cfg: initLimit is not set (allowed: a number of ticks, as initLimit=10)
-            zoo.cfg: syncLimit is not set (allowed: a number of ticks, as syncLimit=5)
+            zoo.cfg: initLimit is not set (allowed: a number of ticks, such as initLimit=10)
+            zoo.cfg: syncLimit is not set (allowed: a number of ticks, such as syncLimit=5)
         "#]],
     );
 }
@@ -149,21 +149,21 @@ fn groups_hold_every_participant_once() {
         &format!("{THREE}group.1=1:2"),
         expect![[r#"
         refused
-        zoo.cfg line 7: server.3=c:2888:3888: the server is a participant and in no group (allowed: every participant in a group, or no groups)
+        zoo.cfg line 7: server.3=c:2888:3888: the server is a participant but is not in any group (allowed: every participant in a group, or no groups)
     "#]],
     );
     check(
         &format!("{THREE}group.1=1:2:3\ngroup.2=3"),
         expect![[r#"
         refused
-        zoo.cfg line 9: group.2=3: server 3 is in another group already (allowed: group.G=N:N:..., each server in one group)
+        zoo.cfg line 9: group.2=3: server 3 is already in another group (allowed: group.G=N:N:..., each server in one group)
     "#]],
     );
     check(
         &format!("{THREE}group.1=1:2:3:4"),
         expect![[r#"
         refused
-        zoo.cfg line 8: group.1=1:2:3:4: server 4 is no participant and has no weight (allowed: group.G=N:N:..., each server in one group)
+        zoo.cfg line 8: group.1=1:2:3:4: server 4 is not a participant and has no weight (allowed: group.G=N:N:..., each server in one group)
     "#]],
     );
 }
@@ -176,16 +176,16 @@ fn an_ensemble_needs_limits_and_its_own_number() {
         &[],
         expect![[r#"
         refused
-        zoo.cfg: initLimit is not set (allowed: a number of ticks, as initLimit=10)
-        zoo.cfg: syncLimit is not set (allowed: a number of ticks, as syncLimit=5)
-        /d/myid: there is no such file, so this server does not know its number (allowed: the N of this server's server.N, and nothing else)
+        zoo.cfg: initLimit is not set (allowed: a number of ticks, such as initLimit=10)
+        zoo.cfg: syncLimit is not set (allowed: a number of ticks, such as syncLimit=5)
+        /d/myid: no such file, so this server does not know its id (allowed: the N of this server's server.N, and nothing else)
     "#]],
     );
     check(
         &format!("initLimit=0\nsyncLimit=x\n{servers}"),
         expect![[r#"
         refused
-        zoo.cfg line 3: initLimit=0: an ensemble needs some time for it (allowed: a number of ticks, as initLimit=10)
+        zoo.cfg line 3: initLimit=0: must be greater than 0 in an ensemble (allowed: a number of ticks, such as initLimit=10)
         zoo.cfg line 4: syncLimit=x: not a whole number of ticks (allowed: 0 to 2147483647 ticks)
     "#]],
     );
@@ -194,35 +194,35 @@ fn an_ensemble_needs_limits_and_its_own_number() {
             "",
             expect![[r#"
             refused
-            /d/myid: "" is not the number of a server (allowed: the N of this server's server.N, and nothing else)
+            /d/myid: "" is not a server id (allowed: the N of this server's server.N, and nothing else)
         "#]],
         ),
         (
             "one",
             expect![[r#"
             refused
-            /d/myid: "one" is not the number of a server (allowed: the N of this server's server.N, and nothing else)
+            /d/myid: "one" is not a server id (allowed: the N of this server's server.N, and nothing else)
         "#]],
         ),
         (
             "-1",
             expect![[r#"
             refused
-            /d/myid: "-1" is not the number of a server (allowed: the N of this server's server.N, and nothing else)
+            /d/myid: "-1" is not a server id (allowed: the N of this server's server.N, and nothing else)
         "#]],
         ),
         (
             "4",
             expect![[r#"
             refused
-            /d/myid: this server is 4, and the servers are 1, 2, 3 (allowed: the N of this server's server.N, and nothing else)
+            /d/myid: this server's id is 4, but the configured servers are 1, 2, 3 (allowed: the N of this server's server.N, and nothing else)
         "#]],
         ),
         (
             "18446744073709551615",
             expect![[r#"
             refused
-            /d/myid: "18446744073709551615" is not the number of a server (allowed: the N of this server's server.N, and nothing else)
+            /d/myid: "18446744073709551615" is not a server id (allowed: the N of this server's server.N, and nothing else)
         "#]],
         ),
     ] {
@@ -252,12 +252,12 @@ fn the_command_line_can_give_the_number_and_the_servers() {
     assert_eq!(ensemble.files, None);
     expect![[r#"
         refused
-        command line: this server is 4, and the servers are 1, 2, 3 (allowed: the N of this server's server.N, and nothing else)
+        command line: this server's id is 4, but the configured servers are 1, 2, 3 (allowed: the N of this server's server.N, and nothing else)
     "#]].assert_eq(&outcome(sources().my_id(4).config()));
     let other = sources().my_id(1).config_with_files(&|_| Ok(Some(b"2".to_vec())));
     expect![[r#"
         refused
-        ./quorate-data/myid: it says 2, and the command line says 1 (allowed: the N of this server's server.N, and nothing else)
+        ./quorate-data/myid: the file says 2, but the command line says 1 (allowed: the N of this server's server.N, and nothing else)
     "#]].assert_eq(&outcome(other));
 }
 
@@ -278,7 +278,7 @@ fn clients_are_served_where_the_own_line_says() {
         &lines("2181;2281"),
         expect![[r#"
         accepted
-        zoo.cfg line 5: server.1: its client port for TLS stays closed: ssl.keyStore.location is not set
+        zoo.cfg line 5: server.1: its TLS client port stays closed: ssl.keyStore.location is not set
     "#]],
     );
     let without = |lines: &str| {
@@ -289,7 +289,7 @@ fn clients_are_served_where_the_own_line_says() {
     assert_eq!(config.listen.port, 2182);
     expect![[r#"
         refused
-        zoo.cfg: clientPort is not set (allowed: a port, as clientPort=2181)
+        zoo.cfg: clientPort is not set (allowed: a port, such as clientPort=2181)
     "#]]
     .assert_eq(&outcome(without(THREE)));
 }
@@ -305,14 +305,14 @@ fn the_line_says_whether_a_server_votes() {
         &format!("{lines}peerType=observer"),
         expect![[r#"
         accepted
-        zoo.cfg line 9: peerType=observer: server.1 says participant, and that holds
+        zoo.cfg line 9: peerType=observer: server.1 says participant, which takes precedence
     "#]],
     );
     check(
         "peerType=observer",
         expect![[r#"
         accepted
-        zoo.cfg line 3: peerType=observer: without effect, the server runs alone
+        zoo.cfg line 3: peerType=observer: has no effect on a standalone server
     "#]],
     );
 }
@@ -325,7 +325,7 @@ fn numbers_of_servers_are_in_session_ids() {
         &without_types,
         expect![[r#"
         accepted
-        zoo.cfg line 5: the numbers 1 and 257 agree in the last 8 bits, so their sessions may get the same ids
+        zoo.cfg line 5: the server ids 1 and 257 have the same low 8 bits, so their session ids may collide
     "#]],
     );
     check_with(
@@ -333,7 +333,7 @@ fn numbers_of_servers_are_in_session_ids() {
         &[("/d/myid", "300")],
         expect![[r#"
         refused
-        zoo.cfg line 10: extendedTypesEnabled=true: this server's number is 300 (allowed: false, or numbers of servers up to 254)
+        zoo.cfg line 10: extendedTypesEnabled=true: this server's id is 300 (allowed: false, or server ids up to 254)
     "#]],
     );
 }
@@ -344,14 +344,14 @@ fn no_two_servers_have_one_address() {
         &THREE.replace("=b:", "=A:"),
         expect![[r#"
         refused
-        zoo.cfg line 6: server.2=A:2888:3888: A:2888 is an address of server 1 already (allowed: server.N=host:port:port[:role][;[host:]port])
+        zoo.cfg line 6: server.2=A:2888:3888: A:2888 is already an address of server 1 (allowed: server.N=host:port:port[:role][;[host:]port])
     "#]],
     );
     check(
         &THREE.replace("=c:2888:3888", "=b:1:2888"),
         expect![[r#"
         refused
-        zoo.cfg line 7: server.3=b:1:2888: b:2888 is an address of server 2 already (allowed: server.N=host:port:port[:role][;[host:]port])
+        zoo.cfg line 7: server.3=b:1:2888: b:2888 is already an address of server 2 (allowed: server.N=host:port:port[:role][;[host:]port])
     "#]],
     );
     let clients = "server.4=d:1:2;h:5\nserver.5=e:1:2;h:5\nserver.6=f:1:2;5\nserver.7=g:1:2;5";
@@ -359,7 +359,7 @@ fn no_two_servers_have_one_address() {
         &format!("{THREE}{clients}"),
         expect![[r#"
         refused
-        zoo.cfg line 9: server.5=e:1:2;h:5: h:5 is an address of server 4 already (allowed: server.N=host:port:port[:role][;[host:]port])
+        zoo.cfg line 9: server.5=e:1:2;h:5: h:5 is already an address of server 4 (allowed: server.N=host:port:port[:role][;[host:]port])
     "#]],
     );
 }
@@ -390,7 +390,7 @@ fn dynamic_files_hold_the_servers() {
         &one(servers),
         expect![[r#"
             accepted
-            zoo.cfg line 8: quorate.paxos.writeQuorum: there are 3 voters, and all must have a write
+            zoo.cfg line 8: quorate.paxos.writeQuorum: there are 3 voters, so all of them must accept each write
         "#]],
     );
     check_with(
@@ -398,7 +398,7 @@ fn dynamic_files_hold_the_servers() {
         &[("/d/myid", "1")],
         expect![[r#"
         refused
-        zoo.cfg line 6: dynamicConfigFile=/c/zoo.cfg.dynamic.10000000a: there is no such file (allowed: a file with server.N)
+        zoo.cfg line 6: dynamicConfigFile=/c/zoo.cfg.dynamic.10000000a: no such file (allowed: a file with server.N)
     "#]],
     );
     check_with(
@@ -415,8 +415,8 @@ fn dynamic_files_hold_the_servers() {
         &one("server.1=a:1:2\nversion=5\nclientPort=7"),
         expect![[r#"
         refused
-        /c/zoo.cfg.dynamic.10000000a line 2: version=5: the version stands in the file's name (allowed: server.N, group.G and weight.N)
-        /c/zoo.cfg.dynamic.10000000a line 3: clientPort=7: not a key of such a file (allowed: server.N, group.G and weight.N)
+        /c/zoo.cfg.dynamic.10000000a line 2: version=5: the version belongs in the file name (allowed: server.N, group.G and weight.N)
+        /c/zoo.cfg.dynamic.10000000a line 3: clientPort=7: not allowed in a dynamic configuration file (allowed: server.N, group.G and weight.N)
     "#]],
     );
     check_with(
@@ -466,7 +466,7 @@ fn what_is_not_built_between_servers_is_refused() {
             zoo.cfg line 8: sslQuorum=true: ssl.quorum.trustStore.location is not set (allowed: the same, and a file in ssl.quorum.trustStore.location)
             zoo.cfg line 9: quorum.auth.enableSasl=true: java.security.auth.login.config is not set (allowed: true with a JAAS file that has the section QuorumServer)
             zoo.cfg line 10: observerMasterPort=-1: out of range (allowed: 0 to 65535)
-            zoo.cfg line 13: fastleader.maxNotificationInterval=100: below fastleader.minNotificationInterval, which is 200 milliseconds (allowed: 200 or more)
+            zoo.cfg line 13: fastleader.maxNotificationInterval=100: less than fastleader.minNotificationInterval, which is 200 milliseconds (allowed: 200 or more)
         "#]],
     );
 }
@@ -484,16 +484,16 @@ fn what_an_engine_cannot_do_is_refused_or_warned_of() {
     .assert_eq(&load("engine=raft\nquorate.cluster=blue"));
     expect![[r#"
         refused
-        zoo.cfg line 8: engine=raft: Raft decides by majorities, and there are groups (allowed: zab, or no group.G and weight.N)
+        zoo.cfg line 8: engine=raft: Raft uses majority quorums, but groups are configured (allowed: zab, or no group.G and weight.N)
     "#]].assert_eq(&load("engine=raft\ngroup.1=1:2:3"));
     expect![[r#"
         accepted
-        zoo.cfg line 9: observerMasterPort: without effect: under Raft observers learn from the leader
-        zoo.cfg line 10: forceSync: without effect: Raft has a journal of its own, in segments of 64 MiB, and always syncs it
+        zoo.cfg line 9: observerMasterPort: has no effect: with Raft observers replicate from the leader
+        zoo.cfg line 10: forceSync: has no effect: Raft has its own journal, in segments of 64 MiB, and always syncs it
     "#]].assert_eq(&load("engine=raft\nobserverMasterPort=2191\nforceSync=no"));
     expect![[r#"
         accepted
-        zoo.cfg line 8: quorate.cluster: without effect: engine is zab
+        zoo.cfg line 8: quorate.cluster: has no effect: engine is zab
     "#]]
     .assert_eq(&load("quorate.cluster=blue"));
     expect![[r#"
@@ -502,8 +502,8 @@ fn what_an_engine_cannot_do_is_refused_or_warned_of() {
     .assert_eq(&load("engine=paxos\nquorate.paxos.writeQuorum=3\nquorate.paxos.priority=7"));
     expect![[r#"
         accepted
-        zoo.cfg line 9: quorate.paxos.writeQuorum: without effect: engine is raft
-        zoo.cfg line 10: quorate.paxos.priority: without effect: engine is raft
+        zoo.cfg line 9: quorate.paxos.writeQuorum: has no effect: engine is raft
+        zoo.cfg line 10: quorate.paxos.priority: has no effect: engine is raft
     "#]]
     .assert_eq(&load("engine=raft\nquorate.paxos.writeQuorum=3\nquorate.paxos.priority=7"));
     expect![[r#"
@@ -520,14 +520,14 @@ fn what_an_engine_cannot_do_is_refused_or_warned_of() {
         "engine=raft",
         expect![[r#"
         refused
-        zoo.cfg line 3: engine=raft: this server runs alone (allowed: zab, or servers of an ensemble (one alone with standaloneEnabled=false))
+        zoo.cfg line 3: engine=raft: this server is standalone (allowed: zab, or the servers of an ensemble (a single one with standaloneEnabled=false))
     "#]],
     );
     check(
         "engine=gossip",
         expect![[r#"
         refused
-        zoo.cfg line 3: engine=gossip: not one of the known words (allowed: zab, raft, paxos, totem)
+        zoo.cfg line 3: engine=gossip: not one of the allowed values (allowed: zab, raft, paxos, totem)
     "#]],
     );
 }
@@ -554,15 +554,15 @@ fn datagrams_need_a_good_group_and_keys_where_connections_are_guarded() {
     expect![[r#"
         accepted
         refused
-        zoo.cfg line 10: quorate.totem.group=239.192.0.1: no address with a port (allowed: a multicast or broadcast address with a port of its own, as 239.192.0.1:2889)
+        zoo.cfg line 10: quorate.totem.group=239.192.0.1: not an address with a port (allowed: a multicast or broadcast address with its own port, such as 239.192.0.1:2889)
         refused
-        zoo.cfg line 10: quorate.totem.group=239.192.0.1:1: a server has this port (allowed: a multicast or broadcast address with a port of its own, as 239.192.0.1:2889)
+        zoo.cfg line 10: quorate.totem.group=239.192.0.1:1: a server already uses this port (allowed: a multicast or broadcast address with its own port, such as 239.192.0.1:2889)
         refused
-        zoo.cfg line 10: quorate.totem.group=[::1]:2889: IPv6 has no broadcast (allowed: a multicast or broadcast address with a port of its own, as 239.192.0.1:2889)
+        zoo.cfg line 10: quorate.totem.group=[::1]:2889: IPv6 has no broadcast (allowed: a multicast or broadcast address with its own port, such as 239.192.0.1:2889)
         accepted
-        zoo.cfg line 10: quorate.totem.interface: without effect: quorate.totem.group is no multicast address
+        zoo.cfg line 10: quorate.totem.interface: has no effect: quorate.totem.group is not a multicast address
         accepted
-        zoo.cfg line 10: quorate.totem.keyFile: without effect: quorate.totem.transport is tcp
+        zoo.cfg line 10: quorate.totem.keyFile: has no effect: quorate.totem.transport is tcp
         refused
         zoo.cfg line 9: quorate.totem.transport=udp: sslQuorum does not protect datagrams (allowed: tcp, or udp with quorate.totem.keyFile)
         accepted

@@ -103,8 +103,8 @@ fn members_log_in_to_each_other_by_tickets() {
     let refused = load(JAAS, "quorum.auth.learnerRequireSasl=true");
     assert_eq!(
         outcome(refused),
-        "refused\n/jaas.conf line 16: section Tickets gives no tickets: it has no principal \
-         (allowed: useKeyTab=true keyTab=\"FILE\" principal=\"NAME\")\n"
+        "refused\n/jaas.conf line 16: section Tickets cannot obtain Kerberos tickets: it has no \
+         principal (allowed: useKeyTab=true keyTab=\"FILE\" principal=\"NAME\")\n"
     );
     let jaas = JAAS.replace("useKeyTab=true", "useKeyTab=true keyTab=\"/k\" principal=\"a/b@C\"");
     let lines = "quorum.auth.learnerRequireSasl=true\nserver.realm=D\nkinit=/k/kinit\n\
@@ -129,21 +129,21 @@ fn what_is_missing_is_named() {
         "sasl.serverconfig=Nobody\nSASLAuthenticationProvider.superPassword=x",
         expect![[r#"
         accepted
-        /jaas.conf: no section Nobody: clients cannot log in by SASL
+        /jaas.conf: no section Nobody: clients cannot authenticate with SASL
     "#]],
     );
     check(
         "sasl.serverconfig=QuorumServer\nSASLAuthenticationProvider.superPassword=x",
         expect![[r#"
             accepted
-            zoo.cfg line 5: SASLAuthenticationProvider.superPassword: without effect: the section QuorumServer has no user_super
+            zoo.cfg line 5: SASLAuthenticationProvider.superPassword: has no effect: the section QuorumServer has no user_super
         "#]],
     );
     check(
         "java.security.auth.login.config=/other.conf",
         expect![[r#"
         refused
-        zoo.cfg line 4: java.security.auth.login.config=/other.conf: there is no such file (allowed: the path of a JAAS file)
+        zoo.cfg line 4: java.security.auth.login.config=/other.conf: no such file (allowed: the path of a JAAS file)
     "#]],
     );
     check(
@@ -196,5 +196,5 @@ fn users_of_any_module_count_and_properties_are_expanded() {
     assert_eq!(passwords(&loaded.config.logins.clients.unwrap()), [("a", "${{x}}-s/${")]);
     assert_eq!(loaded.warnings, []);
     let empty = load_on("", "Server { com.example.LdapLoginModule required; };").unwrap();
-    assert!(empty.warnings[0].text.contains("nobody can log in"), "{:?}", empty.warnings);
+    assert!(empty.warnings[0].text.contains("no user can authenticate"), "{:?}", empty.warnings);
 }

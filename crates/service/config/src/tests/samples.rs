@@ -57,9 +57,9 @@ fn a_line_that_is_there_again_says_nothing_new() {
     let result = load_as_server_1(file);
     expect![[r#"
         accepted
-        zoo.cfg line 9: server.1: set before in line 6, to the same value
-        zoo.cfg line 10: server.2: set before in line 7, to the same value
-        zoo.cfg line 11: server.3: set before in line 8, to the same value
+        zoo.cfg line 9: server.1: already set in line 6, to the same value
+        zoo.cfg line 10: server.2: already set in line 7, to the same value
+        zoo.cfg line 11: server.3: already set in line 8, to the same value
     "#]]
     .assert_eq(&outcome(result.clone()));
     assert_eq!(members(result).servers().len(), 3);
@@ -67,7 +67,7 @@ fn a_line_that_is_there_again_says_nothing_new() {
     let contradiction = text.replacen("zoo3", "zoo4", 1);
     expect![[r#"
         refused
-        zoo.cfg line 11: server.3=zoo3.example:2888:3888: it is there already in line 8, and says something else (allowed: one line for each)
+        zoo.cfg line 11: server.3=zoo3.example:2888:3888: already set in line 8 to a different value (allowed: one line per key)
     "#]].assert_eq(&outcome(load_as_server_1(contradiction.as_bytes())));
     let dynamic =
         text.lines().filter(|line| Membership::is_key(line)).collect::<Vec<_>>().join("\n");
@@ -81,7 +81,7 @@ fn access_is_checked_unless_zookeeper_would_not() {
     let result = load(sample!("prefixed-skipacl.cfg"), &[]);
     expect![[r#"
         accepted
-        zoo.cfg line 6: zookeeper.skipACL: without effect: ZooKeeper puts that prefix before the keys of this file itself; write skipACL if you mean it
+        zoo.cfg line 6: zookeeper.skipACL: has no effect: ZooKeeper adds that prefix to the keys of this file itself; write skipACL instead
     "#]].assert_eq(&outcome(result.clone()));
     assert!(!result.expect("valid").config.auth.skip_acl);
     let lines = "zookeeper.readonlymode.enabled=true\nzookeeper.jute.maxbuffer=5\njute.maxbuffer=7";
@@ -89,8 +89,8 @@ fn access_is_checked_unless_zookeeper_would_not() {
         lines,
         expect![[r#"
         accepted
-        zoo.cfg line 3: zookeeper.readonlymode.enabled: without effect: ZooKeeper puts that prefix before the keys of this file itself; write readonlymode.enabled if you mean it
-        zoo.cfg line 4: zookeeper.jute.maxbuffer: without effect: ZooKeeper puts that prefix before the keys of this file itself; write jute.maxbuffer if you mean it
+        zoo.cfg line 3: zookeeper.readonlymode.enabled: has no effect: ZooKeeper adds that prefix to the keys of this file itself; write readonlymode.enabled instead
+        zoo.cfg line 4: zookeeper.jute.maxbuffer: has no effect: ZooKeeper adds that prefix to the keys of this file itself; write jute.maxbuffer instead
     "#]],
     );
     let config = config(lines);
@@ -119,7 +119,7 @@ fn digests_have_every_hash_that_is_built() {
 fn keys_about_other_servers_do_not_stop_one_that_is_alone() {
     expect![[r#"
         accepted
-        zoo.cfg line 6: server.1: the only server of its list, so it runs standalone; its peer ports stay closed
+        zoo.cfg line 6: server.1: this is the only server listed, so it runs standalone; its peer ports stay closed
     "#]].assert_eq(&outcome(load(sample!("ssl-quorum-alone.cfg"), &[])));
     let lines = "quorum.auth.enableSasl=true\noraclePath=/o\ncnxTimeout=x\n\
         leader.maxConcurrentSnapSyncs=0";
@@ -127,8 +127,8 @@ fn keys_about_other_servers_do_not_stop_one_that_is_alone() {
         lines,
         expect![[r#"
             accepted
-            zoo.cfg line 5: cnxTimeout: without effect: this server runs alone
-            zoo.cfg line 6: leader.maxConcurrentSnapSyncs: without effect: this server runs alone
+            zoo.cfg line 5: cnxTimeout: has no effect: this server is standalone
+            zoo.cfg line 6: leader.maxConcurrentSnapSyncs: has no effect: this server is standalone
         "#]],
     );
     check(
@@ -153,10 +153,10 @@ fn what_java_reads_as_no_number_is_as_if_it_were_not_there() {
     let result = load(sample!("properties-without-numbers.cfg"), &[]);
     expect![[r#"
         accepted
-        zoo.cfg line 6: snapCount=: not a whole number, so it counts as not set (default 100000)
-        zoo.cfg line 7: preAllocSize=64M: not a whole number of KiB, so it counts as not set (default 65536)
-        zoo.cfg line 8: jute.maxbuffer=: not a whole number of bytes, so it counts as not set (default 1048575)
-        zoo.cfg line 10: admin.serverPort=: not a port number, so it counts as not set (default 8080)
+        zoo.cfg line 6: snapCount=: not a whole number, so it is treated as unset (default 100000)
+        zoo.cfg line 7: preAllocSize=64M: not a whole number of KiB, so it is treated as unset (default 65536)
+        zoo.cfg line 8: jute.maxbuffer=: not a whole number of bytes, so it is treated as unset (default 1048575)
+        zoo.cfg line 10: admin.serverPort=: not a port number, so it is treated as unset (default 8080)
     "#]].assert_eq(&outcome(result.clone()));
     let config = result.expect("valid").config;
     let defaults = Config::default();
@@ -169,12 +169,12 @@ fn what_java_reads_as_no_number_is_as_if_it_were_not_there() {
         lines,
         expect![[r#"
             accepted
-            zoo.cfg line 3: snapCount=99999999999: out of range, so it counts as not set (default 100000)
-            zoo.cfg line 4: commitLogCount=0x800: not a whole number, so it counts as not set (default 500)
-            zoo.cfg line 5: maxCnxns=010: read as an octal number, for it begins with 0
-            zoo.cfg line 6: maxResponseCacheSize: without effect: Quorate has no such component
-            zoo.cfg line 8: snapshotSizeFactor=much: not a decimal number, so it counts as not set (default 0.33)
-            zoo.cfg line 9: metricsProvider.httpPort=x: not a port number, so it counts as not set (default: 7000 without httpsPort)
+            zoo.cfg line 3: snapCount=99999999999: out of range, so it is treated as unset (default 100000)
+            zoo.cfg line 4: commitLogCount=0x800: not a whole number, so it is treated as unset (default 500)
+            zoo.cfg line 5: maxCnxns=010: read as an octal number, because it starts with 0
+            zoo.cfg line 6: maxResponseCacheSize: has no effect: Quorate has no such component
+            zoo.cfg line 8: snapshotSizeFactor=much: not a decimal number, so it is treated as unset (default 0.33)
+            zoo.cfg line 9: metricsProvider.httpPort=x: not a port number, so it is treated as unset (default: 7000 without httpsPort)
         "#]],
     );
     assert_eq!(self::config(lines).limits.connections, Some(8));
@@ -192,12 +192,12 @@ fn what_java_reads_as_no_number_is_as_if_it_were_not_there() {
 fn a_backslash_that_joins_the_next_entry_is_named() {
     expect![[r#"
         refused
-        zoo.cfg line 1: the backslash that ends line 1 joins line 2 to it (allowed: \\ for a backslash, / in a path, or neither at its end)
+        zoo.cfg line 1: the backslash that ends line 1 joins line 2 to it (allowed: \\ for a backslash, / in a path, or no backslash at the end of the line)
     "#]].assert_eq(&outcome(load(sample!("backslash-at-line-end.cfg"), &[])));
     let with_comment = b"clientPort=1\ndataDir=C:\\zk\\\r\n# more\r\ntickTime=5\r\n";
     expect![[r#"
         refused
-        zoo.cfg line 2: the backslash that ends line 2 joins line 3 to it (allowed: \\ for a backslash, / in a path, or neither at its end)
+        zoo.cfg line 2: the backslash that ends line 2 joins line 3 to it (allowed: \\ for a backslash, / in a path, or no backslash at the end of the line)
     "#]].assert_eq(&outcome(load(with_comment, &[])));
     let meant =
         b"dataDir=\\\n  /var/lib/\\\n  zookeeper\nclientPort=1\n4lw.commands.whitelist=a,\\\n  b";
@@ -224,7 +224,7 @@ fn files_of_windows_editors_are_read() {
     let half = [("/d/myid", b"\xff\xfe1".as_slice()), ("/c/d", b"\xff\xfes\0e")];
     expect![[r#"
         refused
-        /c/d: it begins in UTF-16 and does not go on in it (allowed: a file in UTF-8 or UTF-16 as a whole)
+        /c/d: the file starts as UTF-16 but is not valid UTF-16 (allowed: a file that is entirely UTF-8 or UTF-16)
     "#]].assert_eq(&outcome(load(ensemble, &half)));
 }
 

@@ -55,7 +55,7 @@ localSessionsUpgradingEnabled=true
     let result = sources.config_with_files(&|_| Ok(Some(jaas.to_vec())));
     expect![[r#"
         accepted
-        zoo.cfg line 7: serverCnxnFactory: without effect: Quorate has its own network layer
+        zoo.cfg line 7: serverCnxnFactory: has no effect: Quorate has its own network layer
     "#]]
     .assert_eq(&outcome(result.clone()));
     let config = result.expect("the harness's file is valid").config;
@@ -82,7 +82,7 @@ server.1=localhost:2888:3888;2182
     let result = parse("zoo.cfg", text.as_bytes());
     expect![[r#"
         accepted
-        zoo.cfg line 11: server.1: the only server of its list, so it runs standalone; its peer ports stay closed
+        zoo.cfg line 11: server.1: this is the only server listed, so it runs standalone; its peer ports stay closed
     "#]].assert_eq(&outcome(result.clone()));
     let listen = result.expect("the image's file is valid").config.listen;
     assert_eq!((listen.address, listen.port), (None, 2182));
@@ -99,7 +99,7 @@ fn every_error_of_a_file_is_reported_in_the_order_of_its_lines() {
         zoo.cfg line 4: malformed \uXXXX escape (allowed: \u with 4 hex digits, or \\ for a backslash)
         zoo.cfg line 5: clientPort=x: not a port number (allowed: 0 to 65535)
         zoo.cfg line 6: minSessionTimeout=: not a whole number of milliseconds (allowed: -1 to 2147483647 milliseconds)
-        ./quorate-data/myid: there is no such file, so this server does not know its number (allowed: the N of this server's server.N, and nothing else)
+        ./quorate-data/myid: no such file, so this server does not know its id (allowed: the N of this server's server.N, and nothing else)
     "#]].assert_eq(&outcome(parse("zoo.cfg", text.as_bytes())));
 }
 
@@ -107,8 +107,8 @@ fn every_error_of_a_file_is_reported_in_the_order_of_its_lines() {
 fn a_file_must_name_its_folder_and_port() {
     expect![[r#"
         refused
-        zoo.cfg: dataDir is not set (allowed: a path, as dataDir=/var/lib/zookeeper)
-        zoo.cfg: clientPort is not set (allowed: a port, as clientPort=2181)
+        zoo.cfg: dataDir is not set (allowed: a path, such as dataDir=/var/lib/zookeeper)
+        zoo.cfg: clientPort is not set (allowed: a port, such as clientPort=2181)
     "#]]
     .assert_eq(&outcome(parse("zoo.cfg", b"")));
     expect![[r#"
@@ -119,8 +119,8 @@ fn a_file_must_name_its_folder_and_port() {
     "#]].assert_eq(&outcome(parse("zoo.cfg", b"dataDir=\nsecureClientPort=2182")));
     expect![[r#"
         refused
-        zoo.cfg: dataDir is not set (allowed: a path, as dataDir=/var/lib/zookeeper; line 1 has DataDir)
-        zoo.cfg: clientPort is not set (allowed: a port, as clientPort=2181; line 2 has clientport)
+        zoo.cfg: dataDir is not set (allowed: a path, such as dataDir=/var/lib/zookeeper; line 1 has DataDir)
+        zoo.cfg: clientPort is not set (allowed: a port, such as clientPort=2181; line 2 has clientport)
     "#]].assert_eq(&outcome(parse("zoo.cfg", b"DataDir=/d\nclientport=5")));
     let from_command_line = Sources::new().option("clientPort", "0").option("dataDir", "d");
     let loaded = from_command_line.file("zoo.cfg", b"").config().expect("both are given");
@@ -133,8 +133,8 @@ fn the_last_of_two_entries_holds_with_a_warning() {
         "tickTime=x\nsnapCount=7\ntickTime=5\nsnapCount=8",
         expect![[r#"
             accepted
-            zoo.cfg line 5: tickTime: set before in line 3; the last one holds
-            zoo.cfg line 6: snapCount: set before in line 4; the last one holds
+            zoo.cfg line 5: tickTime: already set in line 3; the last value is used
+            zoo.cfg line 6: snapCount: already set in line 4; the last value is used
         "#]],
     );
     let config = config("tickTime=x\nsnapCount=7\ntickTime=5\nsnapCount=8");
@@ -148,11 +148,11 @@ fn unknown_keys_are_accepted_with_one_warning_and_a_guess() {
         "tickTimes=1\nzookeeper.dataDir=/x\nmy.own.key=1\nsnapcount=5\nforcesync=no\n",
         expect![[r#"
             accepted
-            zoo.cfg line 3: tickTimes: not a known key, and without effect; did you mean tickTime?
-            zoo.cfg line 4: zookeeper.dataDir: without effect: ZooKeeper puts that prefix before the keys of this file itself; write dataDir if you mean it
-            zoo.cfg line 5: my.own.key: not a known key, and without effect
-            zoo.cfg line 6: snapcount: not a known key, and without effect; did you mean snapCount?
-            zoo.cfg line 7: forcesync: not a known key, and without effect; did you mean forceSync?
+            zoo.cfg line 3: tickTimes: unknown key, ignored; did you mean tickTime?
+            zoo.cfg line 4: zookeeper.dataDir: has no effect: ZooKeeper adds that prefix to the keys of this file itself; write dataDir instead
+            zoo.cfg line 5: my.own.key: unknown key, ignored
+            zoo.cfg line 6: snapcount: unknown key, ignored; did you mean snapCount?
+            zoo.cfg line 7: forcesync: unknown key, ignored; did you mean forceSync?
         "#]],
     );
 }
@@ -163,14 +163,14 @@ fn one_server_runs_alone_and_more_make_an_ensemble() {
         "server.1=localhost:2888:3888",
         expect![[r#"
         accepted
-        zoo.cfg line 3: server.1: the only server of its list, so it runs standalone; its peer ports stay closed
+        zoo.cfg line 3: server.1: this is the only server listed, so it runs standalone; its peer ports stay closed
     "#]],
     );
     check(
         "server.1=localhost:2888:3888:participant;[::]:2181",
         expect![[r#"
         accepted
-        zoo.cfg line 3: server.1: the only server of its list, so it runs standalone; its peer ports stay closed
+        zoo.cfg line 3: server.1: this is the only server listed, so it runs standalone; its peer ports stay closed
     "#]],
     );
     check(
@@ -184,18 +184,18 @@ fn one_server_runs_alone_and_more_make_an_ensemble() {
         "server.1=a:2888:3888\nserver.2=b:2888:3888\nserver.3=c:2888:3888",
         expect![[r#"
             refused
-            zoo.cfg: initLimit is not set (allowed: a number of ticks, as initLimit=10)
-            zoo.cfg: syncLimit is not set (allowed: a number of ticks, as syncLimit=5)
-            /d/myid: there is no such file, so this server does not know its number (allowed: the N of this server's server.N, and nothing else)
+            zoo.cfg: initLimit is not set (allowed: a number of ticks, such as initLimit=10)
+            zoo.cfg: syncLimit is not set (allowed: a number of ticks, such as syncLimit=5)
+            /d/myid: no such file, so this server does not know its id (allowed: the N of this server's server.N, and nothing else)
         "#]],
     );
     check(
         "server.1=a:2888:3888\nstandaloneEnabled=false",
         expect![[r#"
             refused
-            zoo.cfg: initLimit is not set (allowed: a number of ticks, as initLimit=10)
-            zoo.cfg: syncLimit is not set (allowed: a number of ticks, as syncLimit=5)
-            /d/myid: there is no such file, so this server does not know its number (allowed: the N of this server's server.N, and nothing else)
+            zoo.cfg: initLimit is not set (allowed: a number of ticks, such as initLimit=10)
+            zoo.cfg: syncLimit is not set (allowed: a number of ticks, such as syncLimit=5)
+            /d/myid: no such file, so this server does not know its id (allowed: the N of this server's server.N, and nothing else)
         "#]],
     );
     check(
@@ -224,7 +224,7 @@ fn server_lines_are_read_strictly() {
             "server.x=a:1:2",
             expect![[r#"
             refused
-            zoo.cfg line 3: server.x=a:1:2: "x" is not the number of a server (allowed: server.N=host:port:port[:role][;[host:]port])
+            zoo.cfg line 3: server.x=a:1:2: "x" is not a server id (allowed: server.N=host:port:port[:role][;[host:]port])
         "#]],
         ),
         (
@@ -273,14 +273,14 @@ fn server_lines_are_read_strictly() {
             "server.1=a:1:2;",
             expect![[r#"
                 accepted
-                zoo.cfg line 3: server.1: the only server of its list, so it runs standalone; its peer ports stay closed
+                zoo.cfg line 3: server.1: this is the only server listed, so it runs standalone; its peer ports stay closed
             "#]],
         ),
         (
             "server.1=a:1:2;h:65536",
             expect![[r#"
                 refused
-                zoo.cfg line 3: server.1=a:1:2;h:65536: 65536 is not a port: these go from 0 to 65535 (allowed: server.N=host:port:port[:role][;[host:]port])
+                zoo.cfg line 3: server.1=a:1:2;h:65536: 65536 is not a port: the range is 0 to 65535 (allowed: server.N=host:port:port[:role][;[host:]port])
             "#]],
         ),
     ] {
@@ -338,11 +338,11 @@ fn flags_are_properties_and_the_file_overrides_them() {
     let result = sources.clone().file("zoo.cfg", complete("snapCount=6").as_bytes()).config();
     expect![[r#"
         accepted
-        JVM flags: without effect, for there is no JVM: -Djava.net.secret
-        JVM flags: zookeeper.tickTime: not a known key, and without effect; tickTime is a key of the file, not a flag
-        JVM flags: snapCount: not a known key, and without effect; did you mean zookeeper.snapCount?
-        JVM flags: zookeeper.foo: not a known key, and without effect
-        JVM flags: zookeeper.admin.enableServer=: read as false, for only true is true
+        JVM flags: no effect, because there is no JVM: -Djava.net.secret
+        JVM flags: zookeeper.tickTime: unknown key, ignored; tickTime is a key of the file, not a flag
+        JVM flags: snapCount: unknown key, ignored; did you mean zookeeper.snapCount?
+        JVM flags: zookeeper.foo: unknown key, ignored
+        JVM flags: zookeeper.admin.enableServer=: read as false, because any value other than true means false
     "#]].assert_eq(&outcome(result.clone()));
     let config = result.expect("flags and file are valid").config;
     assert_eq!(config.storage.snapshot_after_txns, 6);
@@ -351,12 +351,12 @@ fn flags_are_properties_and_the_file_overrides_them() {
     assert_eq!((alone.storage.snapshot_after_txns, alone.listen.port), (7, 2181));
     expect![[r#"
         accepted
-        JVM flags: zookeeper.snapCount=x: not a whole number, so it counts as not set (default 100000)
+        JVM flags: zookeeper.snapCount=x: not a whole number, so it is treated as unset (default 100000)
     "#]]
     .assert_eq(&outcome(from_jvm_flags("-Dzookeeper.snapCount=x 'open").config()));
     expect![[r#"
         accepted
-        JVM flags: zookeeper.snapCount=x: not a whole number, so it counts as not set (default 100000)
+        JVM flags: zookeeper.snapCount=x: not a whole number, so it is treated as unset (default 100000)
     "#]]
     .assert_eq(&outcome(from_jvm_flags("-Dzookeeper.snapCount=x").config()));
 }

@@ -36,7 +36,7 @@ fn what_cannot_be_done_is_refused() {
     ];
     expect![[r#"
         zoo.cfg line 5: secureClientPortAddress=a: secureClientPort is not set (allowed: an address together with secureClientPort)
-        zoo.cfg line 5: ssl.enabledProtocols=TLSv1,TLSv1.1: refused: versions before TLSv1.2 are not safe, and not offered (allowed: TLSv1.2, TLSv1.3, or both)"#]].assert_eq(&all.map(errors).join("\n"));
+        zoo.cfg line 5: ssl.enabledProtocols=TLSv1,TLSv1.1: refused: versions before TLSv1.2 are insecure and not supported (allowed: TLSv1.2, TLSv1.3, or both)"#]].assert_eq(&all.map(errors).join("\n"));
 }
 
 #[test]

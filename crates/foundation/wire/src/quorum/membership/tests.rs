@@ -83,24 +83,30 @@ fn ids_are_listed_in_the_order_of_a_hash_table() {
 #[test]
 fn what_is_wrong_is_said_with_its_key() {
     for (text, says) in [
-        ("peer.1=a:2:3", "peer.1: no such key in a configuration"),
+        ("peer.1=a:2:3", "peer.1: not a valid membership key"),
         ("server.x=a:2:3", "server.x: \"x\" is not a number"),
         ("version=g", "version: \"g\" is not a number"),
         ("version=-1", "version: \"-1\" is not a number"),
         ("server.1=a:2:x", "server.1: \"x\" is not a port"),
-        ("server.1=a:2:3;b:70000", "server.1: 70000 is not a port: these go from 0 to 65535"),
+        ("server.1=a:2:3;b:70000", "server.1: 70000 is not a port: the range is 0 to 65535"),
         ("server.1=a:2:3:voter", "server.1: \"voter\" is neither participant nor observer"),
         ("server.1=a:2:2", "server.1: 2 cannot be both the quorum and the election port"),
-        ("server.1=a:2:3|b:2:3", "server.1: several addresses need multiAddress.enabled"),
-        ("group.1=1\ngroup.2=1", "group.2: server 1 is in another group already"),
+        ("server.1=a:2:3|b:2:3", "server.1: multiple addresses require multiAddress.enabled"),
+        ("group.1=1\ngroup.2=1", "group.2: server 1 is already in another group"),
         ("group.1=1:x", "group.1: \"x\" is not a number"),
-        ("server.1=a:2:3\nweight.1=1", "server.1: the server is a participant and in no group"),
-        ("group.1=1", "group.1: server 1 is no participant and has no weight"),
-        ("weight.1=-1", "weight.1: weights go from 0 to 2^63 - 1, together too"),
+        (
+            "server.1=a:2:3\nweight.1=1",
+            "server.1: the server is a participant but is not in any group",
+        ),
+        ("group.1=1", "group.1: server 1 is not a participant and has no weight"),
+        (
+            "weight.1=-1",
+            "weight.1: each weight and the sum of all weights must be between 0 and 2^63 - 1",
+        ),
         ("server.1=a:2:3:observer", "server.*: there are no participants"),
         (
             "server.1=a:2:3\nserver.2=a:2:3:observer",
-            "server.*: there are observers, and a single participant is no ensemble",
+            "server.*: an ensemble with observers needs more than one participant",
         ),
     ] {
         assert_eq!(wrong(text), says, "{text}");
@@ -206,7 +212,7 @@ fn members_join_and_leave() {
 
 #[test]
 fn a_change_is_refused_with_the_code_that_the_reference_gives() {
-    let taken = (-8, "joining: a:2888 is an address of server 1 already".to_owned());
+    let taken = (-8, "joining: a:2888 is already an address of server 1".to_owned());
     assert_eq!(change("server.4=a:2888:5;2181", ""), Err(taken.clone()));
     assert_eq!(change("server.4=d:1:2;A:2888", "").unwrap_err().0, -8);
     assert!(change("server.4=d:1:2;0.0.0.0:2181", "").is_ok());
