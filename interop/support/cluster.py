@@ -159,5 +159,5 @@ def agents(quorate: str) -> System:
     def command(host: Host, seed: str) -> tuple[str, ...]:
         return (quorate, "agent", f"--name={host.name}", f"--bind={host.address}", f"--join={seed}")
 
-    there, dead = re.compile(rb"an agent is there name=(\S+)"), re.compile(rb"taken for dead name=(\S+)")
+    there, dead = re.compile(rb"an agent has joined name=(\S+)"), re.compile(rb"declared dead name=(\S+)")
     return System("Quorate", command, there, dead)

@@ -50,13 +50,13 @@ pub enum ConnectStringError {
     #[error("more than {HOSTS_MAX} hosts in the connect string")]
     TooManyHosts,
     /// A host is neither a name nor an address.
-    #[error("{0:?} is no host; IPv6 addresses go in brackets")]
+    #[error("{0:?} is not a valid host; put IPv6 addresses in brackets")]
     BadHost(String),
     /// A port is not a number from 1 to 65535.
     #[error("{0:?} has no valid port")]
     BadPort(String),
     /// The part behind the first slash is no valid path.
-    #[error("{0:?} is no valid chroot")]
+    #[error("{0:?} is not a valid chroot")]
     BadChroot(String),
 }
 

@@ -20,10 +20,10 @@ pub enum Error {
         code: i32,
     },
     /// The connection was lost while a write was on its way: it may have been done, or not.
-    #[error("connection lost: the write may or may not have been done")]
+    #[error("connection lost: the write may or may not have been applied")]
     Unknown,
     /// The connection was lost too often to answer a read.
-    #[error("connection lost before the answer came")]
+    #[error("connection lost before the response arrived")]
     ConnectionLost,
     /// The request's time is over.
     #[error("timed out")]
@@ -38,7 +38,7 @@ pub enum Error {
     #[error("authentication failed")]
     AuthFailed,
     /// The login of [`Input::Login`](crate::Input::Login) has failed; the session is of no more use.
-    #[error("the login of {user:?} was refused: {why}")]
+    #[error("authentication of {user:?} failed: {why}")]
     LoginRefused {
         /// The name of the user.
         user: String,
@@ -46,13 +46,13 @@ pub enum Error {
         why: String,
     },
     /// The server has no linearizable reads; the session is of no more use.
-    #[error("the server has no linearizable reads: only Quorate's have")]
+    #[error("the server does not support linearizable reads: only Quorate servers do")]
     LinearizableReadsRefused,
     /// The client was closed.
     #[error("the client is closed")]
     Closed,
     /// The path is not valid; nothing was sent.
-    #[error("{0:?} is no valid path")]
+    #[error("{0:?} is not a valid path")]
     InvalidPath(String),
     /// Another argument is not valid; nothing was sent.
     #[error("invalid argument: {0}")]
@@ -66,7 +66,7 @@ pub enum Error {
         limit: usize,
     },
     /// The answer to a read is larger than this client accepts.
-    #[error("an answer of {size} bytes is too large: the client's limit is {limit}")]
+    #[error("a response of {size} bytes is too large: the client's limit is {limit}")]
     ReplyTooLarge {
         /// The frame's size in bytes.
         size: usize,
@@ -77,7 +77,7 @@ pub enum Error {
     #[error("too many requests or watchers are outstanding")]
     Overloaded,
     /// The server's answer cannot be read. A write was done.
-    #[error("the server's answer cannot be read")]
+    #[error("the server's response is malformed")]
     BadReply,
 }
 

@@ -138,7 +138,7 @@ impl Op {
                 usable(acl)?;
                 match mode.ttl().map(|ttl| ttl.as_millis()) {
                     Some(ms) if ms < 1 || ms > TTL_MAX_MS as u128 => {
-                        Err(Error::InvalidArgument("a time to live is 1 ms to 2^40 - 1 ms"))
+                        Err(Error::InvalidArgument("a TTL must be between 1 ms and 2^40 - 1 ms"))
                     }
                     Some(_) | None => Ok(()),
                 }

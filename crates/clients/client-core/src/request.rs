@@ -136,7 +136,7 @@ impl Request {
     pub(crate) fn validate(&self) -> Result<(), Error> {
         match self {
             Request::Write(Op::Check { .. }) => {
-                Err(Error::InvalidArgument("a check has a meaning only within a multi"))
+                Err(Error::InvalidArgument("a check is only valid inside a multi"))
             }
             Request::Write(op) => op.validate(),
             Request::Multi(ops) => ops.iter().try_for_each(Op::validate),
@@ -317,7 +317,7 @@ impl Request {
 }
 
 pub(crate) fn put_acl(out: &mut Vec<u8>, acl: &[Acl]) {
-    put_int(out, i32::try_from(acl.len()).expect("an access list is bounded by its frame"));
+    put_int(out, i32::try_from(acl.len()).expect("an ACL is bounded by its frame"));
     acl.iter().for_each(|entry| entry.encode(out));
 }
 
@@ -327,7 +327,7 @@ pub(crate) fn valid(path: &str) -> Result<(), Error> {
 
 pub(crate) fn usable(acl: &[Acl]) -> Result<(), Error> {
     if acl.is_empty() {
-        return Err(Error::InvalidArgument("an access list must not be empty"));
+        return Err(Error::InvalidArgument("an ACL must not be empty"));
     }
     Ok(())
 }

@@ -57,7 +57,7 @@ impl<T> Future for Call<T> {
                 Err(_) => Err(handle.final_error()),
             },
             Answer::Failed(error) => Err(error.clone()),
-            Answer::Taken => panic!("a call is polled after it gave its answer"),
+            Answer::Taken => panic!("a call was polled after it completed"),
         };
         this.answer = Answer::Taken;
         let watch = this.watch.take();

@@ -11,16 +11,16 @@ pub enum Error {
     #[error("the node does not exist")]
     NoNode,
     /// The node exists already.
-    #[error("the node exists already")]
+    #[error("the node already exists")]
     NodeExists,
     /// The node has another version: somebody has changed it since it was read.
-    #[error("the version is another")]
+    #[error("the version does not match")]
     BadVersion,
     /// The node has children.
     #[error("the node has children")]
     NotEmpty,
     /// The access list does not allow it.
-    #[error("the access list does not allow it")]
+    #[error("the ACL does not allow this operation")]
     NoAuth,
     /// The server refused it for another reason; nothing was done.
     #[error("refused by the server: {0:?}")]
@@ -38,10 +38,10 @@ pub enum Error {
     },
     /// The connection was lost while a write was on its way: it may have been done, or not. Read
     /// before writing again.
-    #[error("connection lost: the write may or may not have been done")]
+    #[error("connection lost: the write may or may not have been applied")]
     OutcomeUnknown,
     /// The connection was lost too often to answer a read.
-    #[error("connection lost before the answer came")]
+    #[error("connection lost before the response arrived")]
     ConnectionLost,
     /// The request's time is over.
     #[error("timed out")]
@@ -63,7 +63,7 @@ pub enum Error {
     AuthFailed,
     /// The login of [`Builder::login`](crate::Builder::login) has failed; the session is of no more
     /// use.
-    #[error("the login of {user:?} was refused: {why}")]
+    #[error("authentication of {user:?} failed: {why}")]
     LoginRefused {
         /// The name of the user.
         user: String,
@@ -79,13 +79,13 @@ pub enum Error {
     Properties(String),
     /// The server has no linearizable reads, as no server but Quorate's has; the session is of no
     /// more use. See [`crate::Builder::linearizable_reads`].
-    #[error("the server has no linearizable reads: only Quorate's have")]
+    #[error("the server does not support linearizable reads: only Quorate servers do")]
     LinearizableReadsRefused,
     /// The client was closed.
     #[error("the client is closed")]
     Closed,
     /// The path is not valid; nothing was sent.
-    #[error("{0:?} is no valid path")]
+    #[error("{0:?} is not a valid path")]
     InvalidPath(String),
     /// Another argument is not valid; nothing was sent.
     #[error("invalid argument: {0}")]
@@ -99,7 +99,7 @@ pub enum Error {
         limit: usize,
     },
     /// The answer to a read is larger than [`Builder::frame_size_max`](crate::Builder::frame_size_max).
-    #[error("an answer of {size} bytes is too large: the client's jute.maxbuffer is {limit}")]
+    #[error("a response of {size} bytes is too large: the client's jute.maxbuffer is {limit}")]
     ReplyTooLarge {
         /// The answer's size in bytes.
         size: usize,
@@ -107,16 +107,18 @@ pub enum Error {
         limit: usize,
     },
     /// The server's answer cannot be read. A write was done.
-    #[error("the server's answer cannot be read")]
+    #[error("the server's response is malformed")]
     BadReply,
     /// No server was heard for so long that the session may be over, and others may hold the lock.
-    #[error("no server was heard in time: the lock may belong to somebody else by now")]
+    #[error("no server responded in time: another client may hold the lock by now")]
     LockDoubtful,
     /// Somebody has deleted the node that stands for this one in the lock's line.
-    #[error("somebody has deleted the node that stood for this one at the lock")]
+    #[error("another client deleted this client's lock node")]
     LockDeleted,
     /// The numbers for new nodes have run out in the lock's folder.
-    #[error("the lock's folder has no more numbers: delete it while nobody uses the lock")]
+    #[error(
+        "the lock's parent node has run out of sequence numbers: delete it while the lock is unused"
+    )]
     LockExhausted,
     /// A node has data that does not fit what it is used for. The text says what is wrong.
     #[error("{path}: {why}")]
@@ -130,7 +132,7 @@ pub enum Error {
     #[error("{0}")]
     ConnectString(#[from] ConnectStringError),
     /// The system gave no random numbers.
-    #[error("no random numbers: {0}")]
+    #[error("cannot get random numbers: {0}")]
     NoEntropy(String),
 }
 

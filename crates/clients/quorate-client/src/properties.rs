@@ -134,7 +134,7 @@ impl Entries {
 
     fn take(&mut self, name: &str, text: &Letters) -> Result<(), Error> {
         if text.as_str().len() > FILE_SIZE_MAX {
-            return Err(wrong(name, format!("the file has more than {FILE_SIZE_MAX} bytes")));
+            return Err(wrong(name, format!("the file is larger than {FILE_SIZE_MAX} bytes")));
         }
         for entry in java_config::entries(text.as_str()) {
             let place = format!("{name}, line {}", entry.line);
@@ -247,7 +247,7 @@ impl Entries {
     fn tls(&self) -> Result<Options, Error> {
         const CONTEXT: &str = "zookeeper.ssl.context.supplier.class";
         if self.text(CONTEXT).is_some() {
-            return Err(self.refuse(CONTEXT, "this client runs no classes of Java"));
+            return Err(self.refuse(CONTEXT, "this client cannot load Java classes"));
         }
         let [ocsp, crl] = ["zookeeper.ssl.ocsp", "zookeeper.ssl.crl"].map(|key| self.is(key));
         let [ocsp, crl] = [ocsp, crl].map(|asks| asks == Some(true));
@@ -291,7 +291,7 @@ impl Entries {
         let versions: Vec<Version> = words(list).filter_map(Version::named).collect();
         if versions.is_empty() {
             return Err(
-                self.refuse(LIST, "expected TLSv1.2, TLSv1.3 or both: older ones are not safe")
+                self.refuse(LIST, "expected TLSv1.2, TLSv1.3 or both: older versions are insecure")
             );
         }
         Ok(versions)

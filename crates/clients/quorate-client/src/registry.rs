@@ -81,7 +81,10 @@ impl Registry {
         let agents = agents.into_iter().map(|agent| address(agent.as_ref()));
         let agents = agents.collect::<Result<Vec<String>, Error>>()?;
         if agents.is_empty() {
-            return Err(Error::Address { address: String::new(), why: "there must be one" });
+            return Err(Error::Address {
+                address: String::new(),
+                why: "at least one address is required",
+            });
         }
         let choice = Choice::default();
         let settings = Arc::new(Settings { agents, token: None, folder: None, choice });
@@ -143,7 +146,7 @@ impl Registry {
     /// Registers an instance, and reports that this program runs, until the result is dropped. It is
     /// registered again when the agent has forgotten it, and at the next agent when this one is
     /// silent for longer than the TTL. To be called within a tokio runtime.
-    #[must_use = "the instance is registered only as long as this lives"]
+    #[must_use = "the instance stays registered only until this value is dropped"]
     pub fn register(&self, offer: Offer) -> Registration {
         Registration::start(Arc::clone(&self.settings), offer, seed())
     }
@@ -164,14 +167,14 @@ fn address(text: &str) -> Result<String, Error> {
     if host.is_empty()
         || !host.bytes().all(|byte| byte.is_ascii_graphic() && !b"/@?#".contains(&byte))
     {
-        return fail("it needs a host");
+        return fail("the host is missing");
     }
     if host.contains(':') && !is_bracketed {
         return fail("IPv6 addresses go in brackets");
     }
     match port.parse::<u16>() {
         Ok(1..) => Ok(format!("{host}:{port}")),
-        Ok(0) | Err(_) => fail("its port is no number from 1 to 65535"),
+        Ok(0) | Err(_) => fail("the port must be a number from 1 to 65535"),
     }
 }
 
@@ -196,7 +199,7 @@ mod tests {
         }
         for text in ["", ":1", "a:0", "a:x", "::1", "a/b", "a b", "https://a", "a:70000"] {
             let error = address(text).unwrap_err().to_string();
-            assert!(error.contains(&format!("{text:?} is no address")), "{error}");
+            assert!(error.contains(&format!("{text:?} is not a valid agent address")), "{error}");
         }
     }
 }

@@ -113,11 +113,11 @@ fn cause(error: &io::Error) -> Option<String> {
         return Some(NO_TLS_THERE.to_owned());
     }
     let advice = if is_unknown(error) {
-        ": the trust store does not have the authority of the server's certificate"
+        ": the trust store does not contain the CA of the server's certificate"
     } else if is_misnamed(error) {
-        ": the connect string must have a name that is in the server's certificate"
+        ": the connect string must use a name that is in the server's certificate"
     } else if matches!(error, rustls::Error::AlertReceived(a) if CERTIFICATE_ALERTS.contains(a)) {
-        ": the server wants a certificate that it trusts, from this client's key store"
+        ": the server requires a trusted certificate from this client's key store"
     } else {
         ""
     };
@@ -146,5 +146,5 @@ const CERTIFICATE_ALERTS: [AlertDescription; 6] = [
     AlertDescription::AccessDenied,
 ];
 
-const NO_TLS_THERE: &str = "the server ended the handshake: is this its port for TLS \
-                            (secureClientPort), and not the one for plain text?";
+const NO_TLS_THERE: &str = "the server aborted the handshake: is this its TLS port \
+                            (secureClientPort), and not its plaintext port?";

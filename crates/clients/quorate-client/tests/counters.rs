@@ -56,7 +56,7 @@ pub async fn values_are_changed_by_those_who_know_them(place: Place) {
     assert!(value.compare_and_set(Some("b".into()), "c").await.unwrap());
 
     let refused = one.counter("/v").add(1).await.unwrap_err();
-    assert_eq!(refused.to_string(), "/v: its 1 bytes are no counter of this kind");
+    assert_eq!(refused.to_string(), "/v: the data (1 bytes) is not a counter in this format");
     let text = one.counter("/text").layout(Layout::Kazoo);
     assert_eq!((text.add(7).await, text.add(-9).await), (Ok(7), Ok(-2)));
     assert_eq!(one.get("/text").await.unwrap().0, "-2");

@@ -18,7 +18,7 @@ pub async fn the_first_value_holds(place: Place) {
 
     one.create("/open", "x").await.unwrap();
     let refused = one.decide("/open", "y").await.unwrap_err();
-    assert_eq!(refused.to_string(), "/open: it can be changed, so it is no decided value");
+    assert_eq!(refused.to_string(), "/open: the node is writable, so it is not a decided value");
     let large = one.decide("/large", vec![0; 1_100_000]).await;
     assert!(matches!(large, Err(Error::TooLarge { .. })), "{large:?}");
     one.create("/closed", "").acl(Acl::read_only()).await.unwrap();

@@ -36,7 +36,7 @@ async fn logs_in(command: Command) {
     for (user, password) in [("bob", "loud"), ("nobody", "hush")] {
         match login(user, password).await {
             Err(Error::LoginRefused { user: named, why }) => {
-                assert_eq!((named.as_str(), why.as_str()), (user, "wrong name or password"));
+                assert_eq!((named.as_str(), why.as_str()), (user, "wrong username or password"));
             }
             other => panic!("{other:?}"),
         }

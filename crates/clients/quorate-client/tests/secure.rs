@@ -89,7 +89,7 @@ async fn goes_by_tls(server: Server, secure: u16, keys: &Keys) {
     assert!(text.contains("secureClientPort"), "{text}");
     let nameless = Options { key_store: None, ..keys.options() };
     let text = refusal(&hosts, nameless).await;
-    assert!(text.contains("wants a certificate"), "{text}");
+    assert!(text.contains("requires a trusted certificate"), "{text}");
     let unchecked = Options { check_server_name: false, ..keys.options() };
     let builder = Client::builder(&format!("localhost:{secure}")).tls(unchecked);
     builder.connect().await.unwrap().close().await;

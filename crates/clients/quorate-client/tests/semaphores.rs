@@ -38,7 +38,7 @@ pub async fn leases_are_shared_up_to_the_size(place: Place) {
         assert_eq!(one.children(leases).await.unwrap(), Vec::<String>::new());
     }
     let refused = one.semaphore("/a/k", 5).layout(Layout::Kazoo).take().await.unwrap_err();
-    assert_eq!(refused.to_string(), "/a/k: it is a semaphore of 3 leases, not 5");
+    assert_eq!(refused.to_string(), "/a/k: the semaphore has 3 leases, not 5");
     one.close().await;
     two.close().await;
 }

@@ -79,7 +79,9 @@ impl Bridge {
             let Err(error) = self.serve().await;
             if self.trouble.as_ref() != Some(&error) {
                 let target = &self.target;
-                tracing::warn!(%target, %error, "the bridge pauses: what came over it stays");
+                tracing::warn!(
+                    %target, %error, "the bridge is paused; imported instances are kept"
+                );
                 self.trouble = Some(error);
             }
             tokio::time::sleep(PAUSE).await;
@@ -94,7 +96,7 @@ impl Bridge {
             guard = lock.take() => guard?,
             never = self.stand_by() => match never {},
         };
-        tracing::info!(target = %self.target, "this agent bridges");
+        tracing::info!(target = %self.target, "this agent now runs the bridge");
         self.trouble = None;
         client.create_all(&self.target.folder).await?;
         let cache = client.cache(&self.target.folder).await?;

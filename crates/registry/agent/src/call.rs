@@ -102,7 +102,7 @@ async fn read(stream: &mut TcpStream) -> io::Result<(Kind, Vec<u8>)> {
     let kind = match head >> 24 {
         0 => Kind::Gossip,
         1 => Kind::Letter,
-        _ => return Err(io::Error::other("this is no frame of an agent")),
+        _ => return Err(io::Error::other("not an agent frame")),
     };
     let length = u64::from(head & FRAME_MAX);
     let mut message = Vec::new();

@@ -66,7 +66,7 @@ impl Checker {
                 continue;
             }
             if let Err(error) = self.define(definition, Origin::Caller) {
-                tracing::warn!(id, %error, "a check does not go on");
+                tracing::warn!(id, %error, "cannot resume a check");
             }
         }
         let own = self.0.host.with_registry(|registry, _, _| {
@@ -78,7 +78,7 @@ impl Checker {
         });
         for id in own {
             if self.0.checks().definition(&id).is_none() {
-                let output = "this check ended with its agent: register it again".to_owned();
+                let output = "this check stopped when its agent did: register it again".to_owned();
                 self.found(&id, &Finding { status: Status::Critical, output });
             }
         }
@@ -170,7 +170,11 @@ impl Checker {
             }
             Output::Found { check, finding } => self.found(&check, &finding),
             Output::Deregister { service, check } => {
-                tracing::warn!(service, check, "deregistered: it was critical for too long");
+                tracing::warn!(
+                    service,
+                    check,
+                    "deregistered a service that was critical for too long"
+                );
                 self.deregister(&service);
             }
         }
@@ -184,7 +188,7 @@ impl Checker {
             registry.report(now, found, out)
         });
         if let Err(error) = told {
-            tracing::debug!(check, %error, "nobody wants to know what a check has found");
+            tracing::debug!(check, %error, "the registry rejected a check result");
         }
     }
 
@@ -267,9 +271,9 @@ fn look(registry: &mut Registry, node: &str, service: Option<&str>) -> Option<Fi
     };
     let what = service.unwrap_or(node);
     let output = match status {
-        Status::Passing => format!("{what} works"),
-        Status::Warning => format!("{what} warns"),
-        Status::Critical => format!("{what} does not work"),
+        Status::Passing => format!("{what} is passing"),
+        Status::Warning => format!("{what} has a warning"),
+        Status::Critical => format!("{what} is critical"),
     };
     Some(Finding { status, output })
 }

@@ -34,13 +34,17 @@ fn parse(text: &str) -> Result<Vec<Registration>, String> {
         let target = match name.to_lowercase().trim_end_matches('s') {
             "service" => SERVICE,
             "check" => CHECK,
-            _ => return Err(format!("{name:?} is none of service, services, check and checks")),
+            _ => return Err(format!("{name:?} is not one of service, services, check or checks")),
         };
         let values = if let Value::Array(values) = value { values } else { vec![value] };
         let registration = |value: Value| Registration { target, body: value.to_string() };
         found.extend(values.into_iter().map(registration));
     }
-    if found.is_empty() { Err("it defines nothing".to_owned()) } else { Ok(found) }
+    if found.is_empty() {
+        Err("the file defines no services or checks".to_owned())
+    } else {
+        Ok(found)
+    }
 }
 
 const SERVICE: &str = "/v1/agent/service/register";
@@ -69,8 +73,8 @@ mod tests {
     #[test]
     fn what_is_none_says_why() {
         for (text, why) in [
-            ("{}", "it defines nothing"),
-            (r#"{"name": "a"}"#, r#""name" is none of service, services, check and checks"#),
+            ("{}", "the file defines no services or checks"),
+            (r#"{"name": "a"}"#, r#""name" is not one of service, services, check or checks"#),
             ("{\"service\": {}", "EOF while parsing an object at line 1 column 14"),
         ] {
             assert_eq!(parse(text), Err(why.to_owned()));

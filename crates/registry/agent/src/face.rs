@@ -248,7 +248,7 @@ impl Face {
         };
         if self.0.centres.is_behind_others() {
             // With other keys here than there, the data centres would lose each other.
-            return plain(500, "no agent answers that reaches the other data centres");
+            return plain(500, "no agent with WAN access responds");
         }
         let is_asked = order == Order::List;
         match rotation::rotate(&self.0.centres, order).await {
@@ -284,7 +284,7 @@ impl Face {
                     self.0.host.tell(swim::Input::ForceLeave(name.as_str().into()));
                 }
                 Act::Reload => {
-                    let text = "this agent has no configuration that it could read again";
+                    let text = "this agent has no configuration to reload";
                     return Err(plain(501, text));
                 }
             }

@@ -25,32 +25,32 @@ fn figures(host: &Host) -> [Figure; 11] {
     });
     let partial = host.with_registry(|registry, _, _| registry.is_partial());
     [
-        Figure("members_alive", "Agents that answer.", false, alive),
-        Figure(
-            "members_suspect",
-            "Agents that do not answer, which is not certain.",
-            false,
-            suspect,
-        ),
-        Figure("members_failed", "Agents that do not answer.", false, dead),
-        Figure("members_left", "Agents that have left in peace.", false, left),
+        Figure("members_alive", "Agents that are alive.", false, alive),
+        Figure("members_suspect", "Agents that are suspected to have failed.", false, suspect),
+        Figure("members_failed", "Agents that have failed.", false, dead),
+        Figure("members_left", "Agents that have left gracefully.", false, left),
         Figure(
             "health_score",
-            "How late this agent itself is: 0 if all is well.",
+            "Local health score: how delayed this agent is, 0 if healthy.",
             false,
             local.into(),
         ),
-        Figure("partial", "1 while it may know a part only.", false, partial.into()),
-        Figure("messages", "Messages of other agents.", true, heard.messages),
+        Figure(
+            "partial",
+            "1 while this agent's view of the cluster may be incomplete.",
+            false,
+            partial.into(),
+        ),
+        Figure("messages", "Messages received from other agents.", true, heard.messages),
         Figure(
             "foreign_keys",
-            "Messages that no key opens, or that did not come whole.",
+            "Messages that could not be decrypted or were incomplete.",
             true,
             heard.foreign,
         ),
-        Figure("strangers", "Messages of other clusters.", true, counters.strangers),
-        Figure("damaged", "Messages that could not be read.", true, counters.damaged),
-        Figure("stalls", "How often this agent stood still.", true, counters.stalls),
+        Figure("strangers", "Messages from other clusters.", true, counters.strangers),
+        Figure("damaged", "Malformed messages.", true, counters.damaged),
+        Figure("stalls", "Times that this agent was paused.", true, counters.stalls),
     ]
 }
 

@@ -102,7 +102,7 @@ impl Host {
         if options.pool == Pool::Site {
             host.describe(options, address)?;
         }
-        tracing::info!(name = options.name, %address, "the agent hears others");
+        tracing::info!(name = options.name, %address, "listening for gossip");
         tokio::spawn(host.clone().keep_time());
         tokio::spawn(host.clone().hear());
         let listener = host.clone();
@@ -282,12 +282,14 @@ impl Host {
                         if let Some(bytes) = opened {
                             self.tell(Input::Datagram { from, bytes: bytes.into() });
                         } else {
-                            tracing::debug!(%from, "a datagram with a foreign key is dropped");
+                            tracing::debug!(
+                                %from, "dropped a datagram encrypted with an unknown key"
+                            );
                         }
                     }
                     Err(error) if error.kind() == io::ErrorKind::WouldBlock => break,
                     Err(error) => {
-                        tracing::warn!(%error, "datagrams cannot be heard");
+                        tracing::warn!(%error, "cannot receive datagrams");
                         tokio::time::sleep(ports::PAUSE).await;
                         break;
                     }
@@ -371,7 +373,9 @@ impl Host {
                 match tokio::net::lookup_host(format!("{name}{port}")).await {
                     Ok(found) => seeds.extend(found),
                     Err(error) => {
-                        tracing::warn!(name, %error, "an agent to join has no address yet");
+                        tracing::warn!(
+                            name, %error, "cannot resolve the address of an agent to join yet"
+                        );
                         later.push(name);
                     }
                 }
@@ -424,13 +428,13 @@ fn has_port(name: &str) -> bool {
 
 fn log(event: &Event) {
     match event {
-        Event::Joined(name) => tracing::info!(%name, "an agent is there"),
-        Event::Updated(name) => tracing::debug!(%name, "an agent says something else of itself"),
+        Event::Joined(name) => tracing::info!(%name, "an agent has joined"),
+        Event::Updated(name) => tracing::debug!(%name, "an agent has updated its metadata"),
         Event::Suspected { name, by, why } => {
-            tracing::info!(%name, %by, ?why, "an agent does not answer");
+            tracing::info!(%name, %by, ?why, "an agent is suspected to have failed");
         }
-        Event::Refuted(name) => tracing::info!(%name, "an agent answers again"),
-        Event::Failed(name) => tracing::warn!(%name, "an agent is taken for dead"),
+        Event::Refuted(name) => tracing::info!(%name, "an agent is reachable again"),
+        Event::Failed(name) => tracing::warn!(%name, "an agent is declared dead"),
         Event::Left(name) => tracing::info!(%name, "an agent has left"),
         Event::Conflict { name, address } => {
             tracing::error!(%name, %address, "two agents have the same name: the first one keeps it");

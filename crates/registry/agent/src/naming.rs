@@ -71,7 +71,7 @@ impl Naming {
             match datagrams.recv_from(&mut buffer).await {
                 Ok((length, from)) => self.hear_one(&datagrams, from, &buffer[..length]).await,
                 Err(error) => {
-                    tracing::warn!(%error, "queries of names cannot be heard");
+                    tracing::warn!(%error, "cannot receive DNS queries");
                     tokio::time::sleep(ports::PAUSE).await;
                 }
             }

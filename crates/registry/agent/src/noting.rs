@@ -74,7 +74,7 @@ pub(crate) async fn catch_up(host: &Host, seen: &Session) -> Result<(), Refusal>
         Err(Behind(subject)) if !is_over => Err(vec![Topic::Notes(subject)]),
         result => Ok(result),
     });
-    known.await.map_err(|behind| (503, format!("{behind}: ask another one, or again")))
+    known.await.map_err(|behind| (503, format!("{behind}: retry, or ask another agent")))
 }
 
 /// What a client has seen, if it says so.
@@ -97,7 +97,7 @@ async fn read(host: &Host, asked: Asked) -> Result<Told, Refusal> {
 async fn write(host: &Host, asked: Asked, body: &[u8]) -> Result<Told, Refusal> {
     let Asked { subject, mut seen, agents } = asked;
     let wanted: NoteShape =
-        serde_json::from_slice(body).map_err(|error| (400, format!("this is no note: {error}")))?;
+        serde_json::from_slice(body).map_err(|error| (400, format!("invalid note: {error}")))?;
     let context = wanted.context.as_deref().map(str::parse::<Context>).transpose();
     let context = context.map_err(|error| (400, format!("Context: {error}")))?;
     catch_up(host, &seen).await?;
@@ -113,7 +113,7 @@ async fn write(host: &Host, asked: Asked, body: &[u8]) -> Result<Told, Refusal> 
     written.map_err(|refused| (400, refused.to_string()))?;
     let told = tell(host, &subject, seen.clone());
     ask_others(host, agents, &Wish::Knows(seen)).await.map_err(|(status, why)| {
-        (status, format!("{why}. The note is written, and spreads to all that can be reached"))
+        (status, format!("{why}. The note was written and will spread to all reachable agents"))
     })?;
     Ok(told)
 }
@@ -158,7 +158,10 @@ async fn ask_others(host: &Host, agents: usize, wish: &Wish) -> Result<Vec<Vec<u
             Some(answer) => answers.extend(answer.ok().flatten()),
             None => {
                 let count = answers.len() + 1;
-                return Err((503, format!("{count} of {of} agents have answered, not {agents}")));
+                return Err((
+                    503,
+                    format!("{count} of {of} agents responded, but {agents} are required"),
+                ));
             }
         }
     }
@@ -182,10 +185,10 @@ impl Asked {
         let subject = match (parameter("service"), parameter("node"), parameter("id")) {
             (Some(service), None, None) => Subject::Service(service),
             (None, Some(node), Some(id)) => Subject::Instance(node, id),
-            _ => return Err((400, "name a ?service=, or a ?node= and an ?id=".to_owned())),
+            _ => return Err((400, "specify ?service=, or ?node= and ?id=".to_owned())),
         };
         let agents = parameter("agents").map_or(Ok(1), |text| text.parse());
-        let agents = agents.map_err(|_| (400, "?agents= is a number".to_owned()))?;
+        let agents = agents.map_err(|_| (400, "?agents= must be a number".to_owned()))?;
         Ok(Asked { subject, seen: seen(request)?.unwrap_or_default(), agents })
     }
 }

@@ -40,7 +40,7 @@ pub(crate) async fn accept<F: Future<Output = ()> + Send + 'static>(
                 });
             }
             Err(error) => {
-                tracing::warn!(%error, "no connection is accepted");
+                tracing::warn!(%error, "cannot accept a connection");
                 tokio::time::sleep(PAUSE).await;
             }
         }

@@ -58,7 +58,9 @@ pub(crate) async fn rotate(centres: &Centres, order: Order) -> Result<Vec<Census
         if matches!(order, Order::Remove(_))
             && before.iter().any(|census| census.primary_keys.contains_key(key))
         {
-            return Err("agents encrypt with this key: use another one first".to_owned());
+            return Err(
+                "agents still encrypt with this key: make another key the primary first".to_owned()
+            );
         }
     }
     everywhere(centres, &order).await
@@ -70,7 +72,7 @@ async fn everywhere(centres: &Centres, order: &Order) -> Result<Vec<Census>, Str
         let wish = Wish::AllKeys(order.clone());
         let answer = centres.ask(Some(&datacenter), wish, SITE_MAX).await;
         let census = answer.and_then(|answer| minicbor::decode(&answer).ok());
-        all.push(census.ok_or_else(|| format!("no agent of {datacenter:?} answers"))?);
+        all.push(census.ok_or_else(|| format!("no agent in {datacenter:?} responds"))?);
     }
     let failures: Vec<&str> =
         all.iter().flat_map(|census| &census.failures).map(String::as_str).collect();
@@ -78,7 +80,7 @@ async fn everywhere(centres: &Centres, order: &Order) -> Result<Vec<Census>, Str
         0 => Ok(all),
         count => {
             let shown = failures[..count.min(SHOWN)].join("; ");
-            Err(format!("{count} agents have not done it, do it again: {shown}"))
+            Err(format!("the operation failed on {count} agents, retry it: {shown}"))
         }
     }
 }
@@ -117,7 +119,7 @@ async fn obey(host: &Host, to: Option<SocketAddr>, order: Order) -> Result<Vec<S
     let letter = Letter { datacenter: None, wish: Wish::Keys(order) };
     let answer = host.write_to(address, &letter, AGENT_MAX).await;
     let answer = answer.and_then(|answer| minicbor::decode(&answer).ok());
-    answer.unwrap_or_else(|| Err("it does not answer".to_owned()))
+    answer.unwrap_or_else(|| Err("the agent does not respond".to_owned()))
 }
 
 impl Census {

@@ -17,13 +17,16 @@ pub enum StartError {
     #[error(transparent)]
     Protection(#[from] web::ProtectionError),
     /// The port for other agents is not free, or the address is not this host's.
-    #[error("cannot hear other agents on {0}: {1}")]
+    #[error("cannot bind the gossip port {0}: {1}")]
     Bind(SocketAddr, io::Error),
     /// It hears all addresses, and none of them is the one to give to others.
-    #[error("no address of this host is known that others could reach: name one to advertise")]
+    #[error(
+        "cannot determine an address of this host that other agents can reach: specify one to \
+         advertise"
+    )]
     Advertise,
     /// The port for names is not free, or the address is not this host's.
-    #[error("cannot answer queries of names on {0}: {1}")]
+    #[error("cannot bind the DNS port {0}: {1}")]
     Names(SocketAddr, io::Error),
     /// The domain or the data centre cannot be part of a name.
     #[error("{0}")]
@@ -38,10 +41,10 @@ pub enum StartError {
     #[error("{0}: {1}")]
     Definition(String, String),
     /// A bridge leads to an ensemble, and none is named.
-    #[error("the bridge to {0} needs an ensemble: name one")]
+    #[error("the bridge to {0} needs an ensemble: specify one")]
     Bridge(crate::bridge::Target),
     /// The data folder cannot be used.
-    #[error("cannot keep data in {0}: {1}")]
+    #[error("cannot store data in {0}: {1}")]
     Data(String, io::Error),
     /// The ensemble is not named as its clients do.
     #[error("the ensemble {0:?}: {1}")]

@@ -80,7 +80,7 @@ impl Store {
     ) -> Option<T> {
         let path = self.0.join(name);
         let unused = |error: &dyn Display| {
-            tracing::warn!(path = %path.display(), %error, "this file is not used");
+            tracing::warn!(path = %path.display(), %error, "ignoring this file");
         };
         match fs::read(&path) {
             Ok(bytes) => decode(&bytes).inspect_err(|error| unused(error)).ok(),

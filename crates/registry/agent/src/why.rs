@@ -78,16 +78,16 @@ fn because(reason: Reason, now: Time, wall_ms: u64) -> Because {
             let (id, status) = (view.id, view.check.status);
             format!("check {id} is {status}: {}", view.check.output.trim_end())
         }
-        Says::Suspected => "its host does not answer, which is not certain yet".to_owned(),
-        Says::Failed => "its host does not answer".to_owned(),
+        Says::Suspected => "its host is suspected to have failed".to_owned(),
+        Says::Failed => "its host does not respond".to_owned(),
         Says::Left => "its host has left".to_owned(),
-        Says::Vanished => "it is not registered there any more".to_owned(),
+        Says::Vanished => "it is no longer registered on its host".to_owned(),
         Says::Guarded(Guard { lost, of, .. }) => {
-            format!("{lost} of {of} seem to fail at once, so they are offered all the same")
+            format!("{lost} of {of} appear to have failed at once, so they are still offered")
         }
-        Says::Disabled => "somebody has disabled it".to_owned(),
-        Says::Damped => "it works, and has failed too often lately".to_owned(),
-        Says::LastKnown => "nobody knows of a better one, so it is offered".to_owned(),
+        Says::Disabled => "it was disabled".to_owned(),
+        Says::Damped => "it is passing, but has failed too often recently".to_owned(),
+        Says::LastKnown => "no healthier instance is known, so it is offered".to_owned(),
     };
     Because { who, says, for_seconds }
 }

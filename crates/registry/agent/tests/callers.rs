@@ -161,7 +161,7 @@ async fn a_file_may_have_programs_run_if_the_operator_allows_it() {
             .await
     };
     let refused = start(false).await.expect_err("nobody has allowed it").to_string();
-    assert!(refused.contains("does not run scripts"), "{refused}");
+    assert!(refused.contains("script checks are disabled"), "{refused}");
     let agent = start(true).await.expect("it is allowed");
     let end = Instant::now() + Duration::from_secs(20);
     loop {

@@ -127,7 +127,7 @@ async fn a_key_is_replaced_everywhere_while_all_go_on() {
     assert!(why.contains("0 of 2 agents") && why.contains("install it first"), "{why}");
     order("POST", &new).await.expect("all take it");
     let why = order("DELETE", &old).await.expect_err("it is in use");
-    assert!(why.contains("use another one first"), "{why}");
+    assert!(why.contains("make another key the primary first"), "{why}");
     order("PUT", &new).await.expect("all have it");
     order("DELETE", &old).await.expect("nobody uses it");
     for name in ["gate", "inner", "far"] {

@@ -20,29 +20,30 @@ pub(crate) const ABSENT: &[(&[&str], u16, &str)] = &[
     (
         &["/v1/kv", "/v1/session", "/v1/txn"],
         501,
-        "keys, sessions and locks need a quorum, and agents have none: run an ensemble \
+        "keys, sessions and locks need a quorum, which agents do not have: run an ensemble \
          (`quorate serve`), and start this agent with `--ensemble HOST:PORT`",
     ),
     (
         &["/v1/lock", "/v1/semaphore"],
         501,
-        "locks and semaphores are made of keys and sessions: PUT /v1/kv/KEY?acquire=SESSION",
+        "locks and semaphores are built on keys and sessions: PUT /v1/kv/KEY?acquire=SESSION",
     ),
     (
         &["/v1/event"],
         501,
-        "there are no events: wait for a change of a service or a check, or watch a node of an \
-         ensemble (`quorate serve`)",
+        "events are not supported: use a blocking query on a service or a check, or watch a znode \
+         in an ensemble (`quorate serve`)",
     ),
     (
         &["/v1/query"],
         501,
-        "there are no prepared queries: ask /v1/health/service with `passing`, `near` and `filter`",
+        "prepared queries are not supported: use /v1/health/service with `passing`, `near` and \
+         `filter`",
     ),
     (
         &["/v1/acl", "/v1/agent/token"],
         401,
-        "ACL support disabled: this agent's configuration says what clients may do",
+        "ACL support disabled: this agent's configuration controls what clients may do",
     ),
     (
         &[
@@ -58,23 +59,23 @@ pub(crate) const ABSENT: &[(&[&str], u16, &str)] = &[
             "/v1/imported-services",
         ],
         501,
-        "there is no service mesh: ask /v1/health/service for the instances themselves",
+        "service mesh is not supported: query /v1/health/service for the instances",
     ),
     (
         &["/v1/peering", "/v1/peerings", "/v1/namespace", "/v1/namespaces", "/v1/partition"],
         501,
-        "there is one namespace, and data centres need no peering: start some agents of each with \
-         `--wan`",
+        "there is only one namespace, and datacenters need no peering: start some agents in each \
+         with `--wan`",
     ),
     (
         &["/v1/operator", "/v1/snapshot"],
         501,
-        "agents have no Raft servers to operate: each one saves what it knows by itself",
+        "agents have no Raft servers to operate: each agent saves its own state",
     ),
     (
         &["/v1/agent/monitor", "/v1/agent/host", "/v1/internal"],
         501,
-        "this agent's own tools show its state and its log",
+        "use this agent's own tools to see its state and its log",
     ),
     (&["/v1/coordinate/update"], 501, "agents measure distances themselves"),
 ];

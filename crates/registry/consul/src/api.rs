@@ -71,7 +71,7 @@ impl Api<'_> {
                 return Ok(Reply::Now(Answer::text(200, "Quorate agent")));
             }
             Found::Nothing => {
-                let none = || Refusal::new(404, format!("there is no {}", request.path));
+                let none = || Refusal::new(404, format!("no such endpoint: {}", request.path));
                 return Err(absent::why(&request.path).unwrap_or_else(none));
             }
         };
@@ -180,8 +180,7 @@ impl Call<'_> {
         if !self.effort.is_too_much() {
             return Ok(());
         }
-        let text =
-            "Invalid filter: `matches` goes through too much text; choose by a tag before it";
+        let text = "Invalid filter: `matches` would scan too much text; filter by a tag first";
         Err(Refusal::bad(text))
     }
 
@@ -204,7 +203,8 @@ impl Call<'_> {
 /// Says that instances are offered which seem to fail.
 pub(crate) fn add_guard(answer: &mut Answer, guard: Option<Guard>) {
     if let Some(Guard { lost, of, .. }) = guard {
-        let text = format!("{lost} of {of} instances seem to fail; they are offered all the same");
+        let text =
+            format!("{lost} of {of} instances appear to have failed; they are still offered");
         answer.headers.push(("X-Quorate-Guard", Cow::Owned(text)));
     }
 }
@@ -225,7 +225,7 @@ pub(crate) fn json<T: Serialize + ?Sized>(value: &T, is_pretty: bool) -> Bytes {
     } else {
         value.serialize(&mut Serializer::new(&mut bytes))
     };
-    written.expect("all keys are texts, and memory never fails");
+    written.expect("all keys are strings, and writing to memory never fails");
     if is_pretty {
         bytes.push(b'\n');
     }

@@ -24,7 +24,7 @@ impl Fields {
             return Err(failed("the body is empty"));
         }
         let Value::Object(object) = value(body)? else {
-            return Err(failed("the body is no object"));
+            return Err(failed("the body is not an object"));
         };
         Ok(Fields::new(object))
     }
@@ -32,7 +32,7 @@ impl Fields {
     /// The body of a request with several objects.
     pub(crate) fn parse_list(body: &[u8]) -> Result<Vec<Fields>, Refusal> {
         let mut all = Fields { rest: vec![(String::new(), value(body)?)] };
-        all.objects("").map_err(|_| failed("the body is no list of objects"))
+        all.objects("").map_err(|_| failed("the body is not a list of objects"))
     }
 
     fn new(object: Map<String, Value>) -> Fields {
@@ -58,7 +58,7 @@ impl Fields {
     }
 
     pub(crate) fn text(&mut self, name: &str) -> Result<String, Refusal> {
-        self.read(name, "a text", text)
+        self.read(name, "a string", text)
     }
 
     pub(crate) fn flag(&mut self, name: &str) -> Result<bool, Refusal> {
@@ -67,7 +67,7 @@ impl Fields {
 
     /// A number from 0 up.
     pub(crate) fn number<T: TryFrom<u64> + Default>(&mut self, name: &str) -> Result<T, Refusal> {
-        let what = "a whole number in its range";
+        let what = "an integer within its range";
         self.read(name, what, |value| value.as_u64().and_then(|number| number.try_into().ok()))
     }
 
@@ -83,11 +83,11 @@ impl Fields {
     }
 
     pub(crate) fn texts(&mut self, name: &str) -> Result<Vec<String>, Refusal> {
-        self.read(name, "a list of texts", texts)
+        self.read(name, "a list of strings", texts)
     }
 
     pub(crate) fn pairs(&mut self, name: &str) -> Result<BTreeMap<String, String>, Refusal> {
-        self.read(name, "an object of texts", |value| {
+        self.read(name, "an object of strings", |value| {
             let pairs = object(value)?.into_iter();
             pairs.map(|(key, value)| Some((key, text(value)?))).collect()
         })
@@ -96,7 +96,7 @@ impl Fields {
     /// Names with a list of texts each, such as headers.
     pub(crate) fn lists(&mut self, name: &str) -> Result<Vec<(String, String)>, Refusal> {
         let mut all = Vec::new();
-        self.read(name, "an object of lists of texts", |value| {
+        self.read(name, "an object of lists of strings", |value| {
             for (name, values) in object(value)? {
                 all.extend(texts(values)?.into_iter().map(|value| (name.clone(), value)));
             }

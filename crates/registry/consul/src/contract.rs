@@ -41,7 +41,7 @@ impl<'a> Request<'a> {
             Some((decoded(path, false)?, query.collect::<Option<Vec<_>>>()?))
         };
         let Some((path, query)) = read() else {
-            return Err(Answer::text(400, "the address is not percent-encoded UTF-8"));
+            return Err(Answer::text(400, "the URL is not percent-encoded UTF-8"));
         };
         Ok(Request { method, path, query, body, until: None, is_operators: false })
     }

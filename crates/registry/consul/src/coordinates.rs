@@ -20,7 +20,7 @@ pub(crate) fn nodes(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusal
 pub(crate) fn node(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusal> {
     let name = call.name("node name")?;
     if api.site.members.iter().all(|member| member.name != name) {
-        return Err(Refusal::new(404, format!("nobody knows a node {name:?}")));
+        return Err(Refusal::new(404, format!("unknown node {name:?}")));
     }
     answer(api, call, |member| member.name == name)
 }

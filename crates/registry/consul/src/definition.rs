@@ -31,7 +31,7 @@ pub(crate) fn read(mut fields: Fields) -> Result<Definition, Refusal> {
 
     let runs = !matches!(kind, Kind::Ttl(_) | Kind::Alias { .. });
     if !interval.is_zero() && !ttl.is_zero() {
-        return Err(invalid("Interval and TTL exclude each other"));
+        return Err(invalid("Interval and TTL are mutually exclusive"));
     }
     if runs && interval.is_zero() {
         return Err(invalid("Interval must be greater than 0"));

@@ -72,7 +72,9 @@ fn read_service(mut fields: Fields) -> Result<(String, Service), Refusal> {
 fn read_check(api: &Api<'_>, mut fields: Fields, node: &str) -> Result<(String, Check), Refusal> {
     let (id, of) = (fields.text("CheckID")?, fields.text("Node")?);
     if !of.is_empty() && of != node {
-        let text = format!("node {of:?} of check {id:?} is not {node:?}, which is registered");
+        let text = format!(
+            "node {of:?} of check {id:?} does not match the node being registered, {node:?}"
+        );
         return Err(Refusal::bad(text));
     }
     let service = fields.text("ServiceID")?;
@@ -113,7 +115,7 @@ pub(crate) fn deregister(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Re
         let checks = if is_here { vec![check.clone()] } else { Vec::new() };
         (Key::Check(node, check), checks)
     } else if is_here {
-        return Err(Refusal::bad("this is the agent's own host: /v1/agent/leave takes it away"));
+        return Err(Refusal::bad("this is the agent's own node: use /v1/agent/leave to remove it"));
     } else {
         (Key::Node(node), Vec::new())
     };
@@ -121,7 +123,7 @@ pub(crate) fn deregister(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Re
         api.registry.deregister(api.now, &key, api.out)?;
         api.acts.extend(stopped.into_iter().map(Act::Stop));
     } else if is_known(api, &key) {
-        let text = format!("another agent has registered {key}: it must be deregistered there");
+        let text = format!("{key} was registered by another agent: deregister it there");
         return Err(Refusal::new(500, text));
     }
     call.plain(&true)
@@ -150,5 +152,8 @@ fn allow(api: &Api<'_>) -> Result<(), Refusal> {
     if api.site.allowed.catalog {
         return Ok(());
     }
-    Err(Refusal::new(403, "Permission denied: this agent takes no other hosts from clients"))
+    Err(Refusal::new(
+        403,
+        "Permission denied: this agent does not let clients register other nodes",
+    ))
 }

@@ -70,7 +70,7 @@ pub(crate) fn join(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusal>
         (false, _) => Act::Join(address),
         (true, false) => Act::JoinWide(address),
         (true, true) => {
-            let text = "this agent knows no other data centres: start it with `--wan`";
+            let text = "this agent knows no other datacenters: start it with `--wan`";
             return Err(Refusal::new(500, text));
         }
     });

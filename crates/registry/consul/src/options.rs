@@ -77,7 +77,7 @@ impl<'r> Options<'r> {
             }
         }
         if options.stale && is_consistent {
-            return Err(Refusal::bad("?stale and ?consistent exclude each other"));
+            return Err(Refusal::bad("?stale and ?consistent are mutually exclusive"));
         }
         if options.near == Some(&site.name) {
             options.distances = Some(&site.distances);

@@ -50,8 +50,8 @@ pub(crate) fn allow_checks(call: &Call<'_>, checks: &[Definition]) -> Result<(),
     if call.request.is_operators || !checks.iter().any(is_program) {
         return Ok(());
     }
-    let text = "Invalid check: Args runs a command, and only a file of the agent's operator may have \
-                that: use a TTL, and report to it";
+    let text = "Invalid check: Args runs a command, which is only allowed in the agent's \
+                configuration files: use a TTL check and update it";
     Err(Refusal::new(500, text))
 }
 
@@ -130,7 +130,7 @@ fn read_service(mut fields: Fields) -> Result<(String, Service, Vec<Definition>)
 pub(crate) fn service_fields(fields: &mut Fields) -> Result<Service, Refusal> {
     for name in ["Proxy", "Connect"] {
         if fields.is_set(name) {
-            let text = format!("{name} is not supported: there is no service mesh here");
+            let text = format!("{name} is not supported: Quorate has no service mesh");
             return Err(Refusal::bad(text));
         }
     }
@@ -147,7 +147,9 @@ pub(crate) fn service_fields(fields: &mut Fields) -> Result<Service, Refusal> {
         kind: fields.text("Kind")?,
     };
     if ["0.0.0.0", "::", "[::]"].contains(&&*service.address) {
-        return Err(Refusal::bad("Invalid service address: callers cannot reach any address"));
+        return Err(Refusal::bad(
+            "Invalid service address: clients cannot connect to a wildcard address",
+        ));
     }
     check_meta(&service.meta)?;
     Ok(service)
@@ -173,7 +175,8 @@ pub(crate) fn check_meta(meta: &BTreeMap<String, String>) -> Result<(), Refusal>
     let is_plain = |c: char| c.is_ascii_alphanumeric() || c == '_' || c == '-';
     match meta.keys().find(|key| key.is_empty() || !key.chars().all(is_plain)) {
         Some(key) => {
-            let text = format!("Invalid Meta: key {key:?} may have letters, digits, _ and - alone");
+            let text =
+                format!("Invalid Meta: key {key:?} may only contain letters, digits, _ and -");
             Err(Refusal::bad(text))
         }
         None => Ok(()),
@@ -186,7 +189,7 @@ pub(crate) fn allow(api: &Api<'_>) -> Result<(), Refusal> {
     }
     Err(Refusal::new(
         403,
-        "Permission denied: this agent takes no services and checks from clients",
+        "Permission denied: this agent does not let clients register services and checks",
     ))
 }
 

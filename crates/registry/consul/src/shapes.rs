@@ -238,7 +238,7 @@ impl<'a> CheckShape<'a> {
 
     fn doubt(&mut self) {
         if self.status == Status::Critical.name() && !is_maintenance(self.check_id) {
-            let text = format!("critical, but offered all the same: {}", self.output);
+            let text = format!("critical, but still offered: {}", self.output);
             (self.status, self.output) = (Status::Passing.name(), Cow::Owned(text));
         }
     }

@@ -178,7 +178,7 @@ fn usable(key: &str) -> Result<String, Answer> {
     if Layout::takes(key) {
         return Ok(key.to_owned());
     }
-    let text = format!("a key has at most {KEY_MAX_BYTES} bytes and {SLASHES_MAX} slashes");
+    let text = format!("a key may have at most {KEY_MAX_BYTES} bytes and {SLASHES_MAX} slashes");
     Err(Answer::text(413, &text))
 }
 

@@ -69,10 +69,10 @@ impl Settings {
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum Unusable {
     /// A domain.
-    #[error("{0:?} cannot be a domain: it needs labels of letters, digits, - and _")]
+    #[error("{0:?} is not a valid domain: labels may only contain letters, digits, - and _")]
     Domain(String),
     /// The data centre.
-    #[error("{0:?} cannot be the name of a data centre: it must be one label, and no keyword")]
+    #[error("{0:?} is not a valid datacenter name: it must be a single label and not a keyword")]
     Datacenter(String),
 }
 

@@ -92,16 +92,16 @@ pub enum Refused {
     #[error("a check needs an id")]
     Nameless,
     /// The operator has not allowed scripts.
-    #[error("this agent does not run scripts: its configuration does not allow them")]
+    #[error("script checks are disabled in this agent's configuration")]
     ScriptsOff,
     /// Callers never define scripts.
     #[error("this agent runs only the scripts that its own configuration files define")]
     CallersScript,
     /// A script without a program.
-    #[error("a script needs the program that it runs")]
+    #[error("a script check needs a program to run")]
     NoProgram,
     /// A time that must be there is zero.
-    #[error("the {0} of this check must be longer than zero")]
+    #[error("the {0} of this check must be greater than zero")]
     Timeless(&'static str),
 }
 

@@ -190,7 +190,7 @@ impl Checks {
                 }
                 (Turn::Runs(run, _), _) => {
                     out.push(Output::Cancel(run));
-                    self.end(now, &id, critical("the check did not end in time"), out);
+                    self.end(now, &id, critical("the check timed out"), out);
                 }
                 (_, Kind::Ttl(time)) if excuses => {
                     check.is_excused = true;

@@ -54,7 +54,7 @@ impl Caller {
     pub async fn call(&self, call: &Call<'_>) -> Result<(u16, String), String> {
         let (target, limit) = (Target::parse(call.url)?, Limit::new(call.time));
         let method = Method::from_bytes(call.method.as_bytes());
-        let method = method.map_err(|_| "the method has characters that none has".to_owned())?;
+        let method = method.map_err(|_| "the method contains invalid characters".to_owned())?;
         let headers = http::headers(call.headers)?;
         let request = || -> Request<String> {
             let mut request = http::request(&target, &method, &headers, call.body);

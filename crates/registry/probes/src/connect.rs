@@ -33,10 +33,10 @@ pub(crate) async fn connect(
     let Some(Secure { tls, trust, protocol }) = secure else { return Ok(Box::new(stream)) };
     let name = if tls.server_name.is_empty() { &address.host } else { &tls.server_name };
     let server = ServerName::try_from(name.clone())
-        .map_err(|_| format!("{name:?} cannot be the name of a TLS server"))?;
+        .map_err(|_| format!("{name:?} is not a valid TLS server name"))?;
     let stream = TlsConnector::from(trust.config(tls, protocol))
         .connect(server, stream)
         .await
-        .map_err(|error| format!("no connection by TLS: {error}"))?;
+        .map_err(|error| format!("TLS connection failed: {error}"))?;
     Ok(Box::new(stream))
 }

@@ -41,18 +41,18 @@ pub(crate) async fn run(
         .header(CONTENT_TYPE, "application/grpc")
         .header(TE, "trailers")
         .body(Full::new(Bytes::from(grpc_codec::request(service))))
-        .map_err(|error| format!("the address is wrong: {error}"))?;
+        .map_err(|error| format!("invalid address: {error}"))?;
     let response = sender.send_request(request).await.map_err(|error| explain(&error))?;
     match read(response).await? {
         Serving::YES => Ok(()),
-        other => Err(format!("the service says {}", other.name())),
+        other => Err(format!("the service reports {}", other.name())),
     }
 }
 
 /// The answer. Its status comes behind the message, or in its place if there was an error.
 async fn read(response: Response<Incoming>) -> Result<Serving, String> {
     if response.status() != StatusCode::OK {
-        return Err(format!("no answer of gRPC, but HTTP's {}", response.status()));
+        return Err(format!("not a gRPC response: HTTP status {}", response.status()));
     }
     judge(response.headers()).unwrap_or(Ok(()))?;
     let mut body = response.into_body();
@@ -60,17 +60,17 @@ async fn read(response: Response<Incoming>) -> Result<Serving, String> {
     while let Some(frame) = body.frame().await {
         match frame.map_err(|error| explain(&error))?.into_data() {
             Ok(data) if message.len() + data.len() > MESSAGE_MAX => {
-                return Err("the answer is too long for one about health".to_owned());
+                return Err("the response is too long for a health check".to_owned());
             }
             Ok(data) => message.extend_from_slice(&data),
             Err(frame) => {
                 let trailers = frame.into_trailers().unwrap_or_default();
-                judge(&trailers).unwrap_or(Err("the answer has no status".to_owned()))?;
+                judge(&trailers).unwrap_or(Err("the response has no status".to_owned()))?;
                 return grpc_codec::response(&message).map_err(str::to_owned);
             }
         }
     }
-    Err("the answer has no end".to_owned())
+    Err("the response is incomplete".to_owned())
 }
 
 /// gRPC's status, if it is there.
@@ -84,7 +84,7 @@ fn judge(headers: &HeaderMap) -> Option<Result<(), String>> {
     let message = headers.get("grpc-message").and_then(|message| message.to_str().ok());
     let message = message.filter(|message| !message.is_empty());
     let message = message.map(|message| format!(": {}", decoded(message))).unwrap_or_default();
-    Some(Err(format!("gRPC's status {code}{name}{message}")))
+    Some(Err(format!("gRPC status {code}{name}{message}")))
 }
 
 /// The tasks of one connection. hyper starts them by itself.

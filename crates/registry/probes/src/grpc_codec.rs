@@ -21,12 +21,12 @@ pub(crate) fn request(service: &str) -> Vec<u8> {
 /// How a service is, from a response in its frame.
 pub(crate) fn response(frame: &[u8]) -> Result<Serving, &'static str> {
     let Some((&[0, a, b, c, d], message)) = frame.split_first_chunk() else {
-        return Err("the answer is no plain message of gRPC");
+        return Err("the response is not an uncompressed gRPC message");
     };
     if message.len() as u64 != u64::from(u32::from_be_bytes([a, b, c, d])) {
-        return Err("the answer is not as long as it says");
+        return Err("the response does not match its length prefix");
     }
-    status(message).ok_or("the answer is damaged").map(Serving)
+    status(message).ok_or("the response is malformed").map(Serving)
 }
 
 /// `ServingStatus`, by its number. Some of them have names.

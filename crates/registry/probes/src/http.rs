@@ -42,7 +42,7 @@ pub(crate) async fn run(ask: &Ask<'_>, trust: &Trust, limit: Limit) -> Finding {
     let method = if ask.method.is_empty() { "GET" } else { ask.method };
     let prepared = Target::parse(ask.url).and_then(|target| {
         let method = Method::from_bytes(method.as_bytes());
-        let method = method.map_err(|_| "the method has characters that none has".to_owned())?;
+        let method = method.map_err(|_| "the method contains invalid characters".to_owned())?;
         Ok((target, method, headers(ask.headers)?))
     });
     let (mut target, mut method, headers) = match prepared {
@@ -74,7 +74,7 @@ pub(crate) async fn run(ask: &Ask<'_>, trust: &Trust, limit: Limit) -> Finding {
             method = if method == Method::HEAD { method } else { Method::GET };
         }
     }
-    critical(format!("HTTP {method} {target}"), "it redirects too often")
+    critical(format!("HTTP {method} {target}"), "too many redirects")
 }
 
 fn judge(status: StatusCode) -> Status {
@@ -91,7 +91,7 @@ fn judge(status: StatusCode) -> Status {
 pub(crate) fn headers(pairs: &[(String, String)]) -> Result<HeaderMap, String> {
     let mut headers = HeaderMap::new();
     for (name, value) in pairs {
-        let wrong = || format!("the header {name:?} has characters that none has");
+        let wrong = || format!("the header {name:?} contains invalid characters");
         let key: HeaderName = name.parse().map_err(|_| wrong())?;
         let value: HeaderValue = value.parse().map_err(|_| wrong())?;
         if ![CONNECTION, CONTENT_LENGTH, TRAILER, TRANSFER_ENCODING].contains(&key) {

@@ -24,7 +24,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 pub(crate) async fn run(args: &[String], limit: Duration) -> Finding {
     let Some((program, args)) = args.split_first() else {
-        return critical("script", "it has no program");
+        return critical("script", "no program was given");
     };
     let mut script = match Script::start(program, args) {
         Ok(script) => script,

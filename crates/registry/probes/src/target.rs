@@ -26,7 +26,7 @@ pub(crate) struct Target {
 
 impl Target {
     pub(crate) fn parse(url: &str) -> Result<Target, String> {
-        let uri: Uri = url.parse().map_err(|error| format!("the URL is wrong: {error}"))?;
+        let uri: Uri = url.parse().map_err(|error| format!("invalid URL: {error}"))?;
         let is_secure = match uri.scheme_str() {
             Some("http") => false,
             Some("https") => true,
@@ -61,15 +61,14 @@ impl Target {
     /// whom their definition does not name: the same port, or that of HTTPS in place of HTTP's.
     pub(crate) fn follow(&self, location: &str) -> Result<Target, String> {
         let url = self.join(location);
-        let mut next = Target::parse(&url)
-            .map_err(|_| "it redirects to something that is no URL".to_owned())?;
+        let mut next = Target::parse(&url).map_err(|_| "redirect to an invalid URL".to_owned())?;
         let (old, new) = (&self.address, &next.address);
         let is_upgrade =
             (self.is_secure, old.port, next.is_secure, new.port) == (false, 80, true, 443);
         let is_same = self.is_secure == next.is_secure && old.port == new.port;
         if !old.host.eq_ignore_ascii_case(&new.host) || !(is_same || is_upgrade) {
             return Err(format!(
-                "it redirects to {next}, and checks follow to the same server only"
+                "redirect to {next}: checks only follow redirects to the same server"
             ));
         }
         next.user = next.user.or_else(|| self.user.clone());

@@ -9,7 +9,7 @@ use tokio::net::{UdpSocket, lookup_host};
 pub(crate) async fn run(address: &str) -> Result<(), String> {
     let Address { host, port } = Address::parse(address)?;
     let addresses = lookup_host((host.as_str(), port)).await;
-    let addresses = addresses.map_err(|error| format!("cannot find the host: {error}"))?;
+    let addresses = addresses.map_err(|error| format!("cannot resolve the host: {error}"))?;
     let mut error = "the host has no address".to_owned();
     for address in addresses {
         match ask(address).await {

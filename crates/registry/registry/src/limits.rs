@@ -41,16 +41,16 @@ pub enum Refused {
         bytes: usize,
     },
     /// This agent has as many instances of the service as it may have.
-    #[error("this agent has {INSTANCES_MAX} instances of service {service:?}, and takes no more")]
+    #[error("this agent has reached its limit of {INSTANCES_MAX} instances of service {service:?}")]
     Instances {
         /// The service.
         service: String,
     },
     /// This agent has as many records as it may have.
-    #[error("this agent has {RECORDS_MAX} records, and takes no more")]
+    #[error("this agent has reached its limit of {RECORDS_MAX} records")]
     Records,
     /// Key and value are of different kinds.
-    #[error("the value does not belong to its key")]
+    #[error("the type of the value does not match its key")]
     Mismatch,
     /// The client that writes has seen something that this agent has not.
     #[error(transparent)]
@@ -81,7 +81,7 @@ fn check_node(node: &Node) -> Result<(), Refused> {
     text("the id of a node", &node.id, NAME_MAX)?;
     text("an address", &node.address, NAME_MAX)?;
     pairs("tagged addresses", &node.tagged_addresses)?;
-    pairs("entries of metadata", &node.meta)
+    pairs("metadata entries", &node.meta)
 }
 
 fn check_service(service: &Service) -> Result<(), Refused> {
@@ -98,7 +98,7 @@ fn check_service(service: &Service) -> Result<(), Refused> {
         text("a tag", tag, NAME_MAX)?;
         text("an address", &endpoint.address, NAME_MAX)?;
     }
-    pairs("entries of metadata", &service.meta)
+    pairs("metadata entries", &service.meta)
 }
 
 fn check_check(check: &Check) -> Result<(), Refused> {

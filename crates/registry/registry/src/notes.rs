@@ -95,14 +95,12 @@ pub struct Session(#[n(0)] BTreeMap<Subject, Context>);
 
 /// An agent does not know yet what a client knows. It may soon: the client waits, or asks another.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
-#[error("this agent does not know yet what this session has seen of {0:?}")]
+#[error("this agent has not yet caught up with what this session has seen of {0:?}")]
 pub struct Behind(pub Subject);
 
 /// A text is no session or context.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
-#[error(
-    "this text is no token of the registry; a new session knows nothing and can begin anywhere"
-)]
+#[error("not a valid registry token; a new session needs no token and can start at any agent")]
 pub struct BadToken;
 
 /// A note as it stands in its owner's map.
@@ -170,11 +168,7 @@ impl Board {
         record.after.0.remove(subject);
         let count = record.siblings.values().len();
         if count > SIBLINGS_MAX {
-            return Err(Refused::Many {
-                what: "notes that contradict each other",
-                count,
-                max: SIBLINGS_MAX,
-            });
+            return Err(Refused::Many { what: "conflicting notes", count, max: SIBLINGS_MAX });
         }
         let is_new = !self.subjects.contains_key(subject);
         if is_new && self.subjects.len() >= SUBJECTS_MAX {

@@ -23,13 +23,13 @@ pub struct State {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum Damaged {
     /// Something else.
-    #[error("this is no saved state of a registry")]
+    #[error("not a saved registry state")]
     Foreign,
     /// A later version of this program has written it.
     #[error("the saved state has version {0}; this program reads up to {VERSION}")]
     Newer(u8),
     /// Its end is missing, or there is something behind it.
-    #[error("the saved state should have {expected} bytes, and has {found}")]
+    #[error("the saved state should have {expected} bytes, but has {found}")]
     Length {
         /// What it says itself.
         expected: u64,
@@ -195,12 +195,12 @@ mod tests {
     fn errors_say_what_is_wrong() {
         let bytes = state().encode();
         let error = |bytes: &[u8]| State::decode(bytes).unwrap_err().to_string();
-        assert_eq!(error(b"hello"), "this is no saved state of a registry");
+        assert_eq!(error(b"hello"), "not a saved registry state");
         let cut = &bytes[..bytes.len() - 9];
         let (whole, cut_at) = (bytes.len(), cut.len());
         assert_eq!(
             error(cut),
-            format!("the saved state should have {whole} bytes, and has {cut_at}")
+            format!("the saved state should have {whole} bytes, but has {cut_at}")
         );
         let mut newer = bytes.clone();
         newer[4] = 2;

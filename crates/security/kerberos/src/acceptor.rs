@@ -90,9 +90,9 @@ impl Login for TicketLogin {
                 Ok(Answer::Challenge(answer))
             }
             State::Proved if token.is_empty() => self.offer(),
-            State::Proved => Err(Refused::Malformed("the client says more than it should")),
+            State::Proved => Err(Refused::Malformed("the client sent an unexpected token")),
             State::Offered => self.agree(token),
-            State::Over => Err(Refused::Malformed("the login is over")),
+            State::Over => Err(Refused::Malformed("authentication has already finished")),
         }
     }
 }
@@ -108,10 +108,10 @@ impl TicketLogin {
     fn agree(&mut self, token: &[u8]) -> Result<Answer, Refused> {
         let choice = self.context.unwrap(token).map_err(refused)?;
         let Some((layer, wanted)) = choice.split_first_chunk::<4>() else {
-            return Err(Refused::Malformed("the client's choice is too short"));
+            return Err(Refused::Malformed("the client's security layer message is too short"));
         };
         if layer[0] != NO_PROTECTION[0] {
-            return Err(Refused::Malformed("the client wants the connection wrapped"));
+            return Err(Refused::Malformed("the client requires a SASL security layer"));
         }
         let principal = self.context.source_name().and_then(|name| name.display_name());
         let principal = principal.map_err(refused)?;
@@ -128,11 +128,11 @@ impl Guests {
             Guests::Users(names) => Ok(names.user(principal)),
             Guests::Members(_) if !wanted.is_empty() && wanted != principal.as_bytes() => {
                 let wanted = String::from_utf8_lossy(wanted);
-                Err(Refused::Other(format!("{principal:?} wants to be {wanted:?}")))
+                Err(Refused::Other(format!("{principal:?} asks to be authorized as {wanted:?}")))
             }
             Guests::Members(hosts) if hosts.admit(principal) => Ok(principal.to_owned()),
             Guests::Members(_) => {
-                let why = "is not on the host of a member, as service/HOST@REALM";
+                let why = "is not service/HOST@REALM with the host of a member";
                 Err(Refused::Other(format!("{principal:?} {why}")))
             }
         }

@@ -48,7 +48,7 @@ impl Holder {
             (Some(Ok(tickets)), _) => Ok(tickets),
             (_, Some(earned)) => earned.tickets(),
             (Some(Err(why)), None) => Err(why),
-            (None, None) => Err("there is neither a ticket cache nor a key tab".to_owned()),
+            (None, None) => Err("there is neither a ticket cache nor a keytab".to_owned()),
         }
     }
 

@@ -43,7 +43,7 @@ impl TicketLogin {
     fn choose(&mut self, offer: &[u8]) -> Result<Reply, ClientError> {
         let offer = self.context.unwrap(offer).map_err(failed)?;
         if offer.first().is_none_or(|layers| layers & NO_PROTECTION[0] == 0) {
-            return Err(ClientError::Other("the server wants the connection wrapped".to_owned()));
+            return Err(ClientError::Other("the server requires a SASL security layer".to_owned()));
         }
         self.state = State::Chosen;
         let choice = self.context.wrap(false, &NO_PROTECTION).map_err(failed)?;
@@ -72,13 +72,13 @@ impl Initiator for TicketLogin {
             }
             State::Proved => self.choose(token),
             State::Chosen if token.is_empty() => Ok(Reply::Done),
-            State::Chosen => Err(ClientError::Other("the server says more than it should".into())),
-            State::Over => Err(ClientError::Other("the login is over".into())),
+            State::Chosen => Err(ClientError::Other("the server sent an unexpected token".into())),
+            State::Over => Err(ClientError::Other("authentication has already finished".into())),
         }
     }
 
     fn refusal(&self) -> &'static str {
-        "the server does not accept the ticket: its log says why"
+        "the server rejected the ticket: see its log for the reason"
     }
 }
 

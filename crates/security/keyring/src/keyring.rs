@@ -55,7 +55,7 @@ pub enum Order {
 
 /// A line that is no key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("line {0}: a key is {KEY} bytes in base64, as `quorate agent keygen` prints them")]
+#[error("line {0}: a key must be {KEY} bytes in base64, as printed by `quorate agent keygen`")]
 pub struct BadKey(usize);
 
 /// Why keys cannot be read from a file.
@@ -73,19 +73,19 @@ pub enum NoKeys {
 #[derive(Debug, thiserror::Error)]
 pub enum Disobeyed {
     /// There is no key, and so none to replace.
-    #[error("it does not encrypt: start all agents with `--keys`")]
+    #[error("gossip encryption is off: start all agents with `--keys`")]
     Plain,
     /// The text is no key.
-    #[error("a key is {KEY} bytes in base64, as `quorate agent keygen` prints them")]
+    #[error("a key must be {KEY} bytes in base64, as printed by `quorate agent keygen`")]
     Bad,
     /// It must be installed first.
     #[error("this key is not installed")]
     Unknown,
     /// It seals, so it cannot go.
-    #[error("this key is in use: use another one first")]
+    #[error("this is the primary key: make another key the primary first")]
     Used,
     /// The keys are as they were.
-    #[error("the keys cannot be kept in {0}: {1}")]
+    #[error("cannot save the keys in {0}: {1}")]
     File(PathBuf, io::Error),
 }
 

@@ -95,10 +95,10 @@ pub enum Reply {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ClientError {
     /// The server's token is not one of DIGEST-MD5, or one that this client cannot answer.
-    #[error("the server's token is not one of DIGEST-MD5: {0}")]
+    #[error("the server's DIGEST-MD5 token is invalid: {0}")]
     Misbehaved(&'static str),
     /// The server has not proved that it knows the password.
-    #[error("the server does not know the password")]
+    #[error("the server failed to prove that it knows the password")]
     Impostor,
     /// Another mechanism has failed.
     #[error("{0}")]
@@ -122,10 +122,10 @@ impl Client {
         }
         let offered = only("qop", "it has two values of qop")?.unwrap_or(b"auth");
         if !offered.split(|byte| *byte == b',').any(|qop| qop.trim_ascii() == b"auth") {
-            return Err(ClientError::Misbehaved("it wants the connection wrapped"));
+            return Err(ClientError::Misbehaved("it requires a SASL security layer"));
         }
         let realm = challenge.first("realm").map(std::str::from_utf8);
-        let realm = realm.transpose().map_err(|_| misbehaved("its realm is not in UTF-8"))?;
+        let realm = realm.transpose().map_err(|_| misbehaved("its realm is not valid UTF-8"))?;
         let uri = self.service.uri();
         let proof = Proof {
             user: &self.user,
@@ -162,8 +162,8 @@ impl Initiator for Client {
         if token.len() > TOKEN_SIZE_MAX {
             return Err(ClientError::Misbehaved("it is too long"));
         }
-        let directives =
-            Directives::parse(token).map_err(|Malformed| misbehaved("it is no list"))?;
+        let directives = Directives::parse(token)
+            .map_err(|Malformed| misbehaved("it is not a list of directives"))?;
         match std::mem::replace(&mut self.state, State::Over) {
             State::Begun => self.prove(&directives).map(Reply::Send),
             State::Proved { expected } => match directives.first("rspauth") {
@@ -171,12 +171,12 @@ impl Initiator for Client {
                 Some(_) => Err(ClientError::Impostor),
                 None => Err(ClientError::Misbehaved("it has no rspauth")),
             },
-            State::Over => Err(ClientError::Misbehaved("the login is over")),
+            State::Over => Err(ClientError::Misbehaved("authentication has already finished")),
         }
     }
 
     fn refusal(&self) -> &'static str {
-        "wrong name or password"
+        "wrong username or password"
     }
 }
 

@@ -83,7 +83,7 @@ impl Jaas {
             tokens.expect(&Token::Semicolon)?;
             let section = Section { line, modules };
             if let Some(other) = jaas.sections.insert(name.clone(), section) {
-                let wrong = format!("the section {name} is there already, in line {}", other.line);
+                let wrong = format!("the section {name} is already defined in line {}", other.line);
                 return Err(JaasError { line, wrong });
             }
         }
@@ -144,7 +144,7 @@ fn modules(tokens: &mut Tokens<'_>, property: &mut Property<'_>) -> Result<Vec<M
         let line = tokens.line;
         let flag = tokens.word("required, requisite, sufficient or optional")?;
         if !FLAGS.iter().any(|known| known.eq_ignore_ascii_case(&flag)) {
-            let wrong = format!("{} expected behind the class", FLAGS.join(", "));
+            let wrong = format!("{} expected after the class", FLAGS.join(", "));
             return Err(JaasError { line, wrong });
         }
         let mut options = BTreeMap::new();
@@ -176,7 +176,7 @@ fn expand(mut rest: &str, line: u32, property: &mut Property<'_>) -> Result<Stri
             _ => property(name),
         };
         // The name may be a part of a password, so it is not shown.
-        let wrong = "${…} stands for a property that no -D flag sets".to_owned();
+        let wrong = "${…} refers to a property that no -D flag sets".to_owned();
         value += before;
         value += &replacement.ok_or(JaasError { line, wrong })?;
         rest = behind;

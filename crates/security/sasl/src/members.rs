@@ -53,20 +53,24 @@ impl Dialling {
         let (status, token) = match packet::take(inbound) {
             Ok(None) => return Ok(Next::Read),
             Ok(Some(packet)) => packet,
-            Err(NoPacket) => return Err(failed("it does not answer the login")),
+            Err(NoPacket) => return Err(failed("the peer does not respond to authentication")),
         };
         if status == Status::Refused {
-            return Err(failed("it refuses the login of this server: its log says why"));
+            return Err(failed(
+                "the peer rejected this server's authentication: see its log for the reason",
+            ));
         }
         match (self.0.step(&token), status) {
             (Ok(Reply::Send(token)), Status::GoesOn) => {
                 Ok(Next::Send(packet::make(Status::GoesOn, &token)))
             }
             (Ok(Reply::Done), Status::LoggedIn) => Ok(Next::GoOn(Vec::new())),
-            (Err(ClientError::Impostor), _) => Err(failed("it does not know the password")),
+            (Err(ClientError::Impostor), _) => {
+                Err(failed("the peer failed to prove that it knows the password"))
+            }
             (Err(ClientError::Other(reason)), _) => Err(failed(&reason)),
             (Ok(_) | Err(ClientError::Misbehaved(_)), _) => {
-                Err(failed("its answer to the login is wrong"))
+                Err(failed("the peer's authentication response is invalid"))
             }
         }
     }
@@ -94,23 +98,27 @@ impl Accepting {
     pub fn step(&mut self, inbound: &mut Vec<u8>) -> Result<Next, NoLogin> {
         let known = inbound.len().min(MAGIC.len());
         if self.rounds == 0 && inbound[..known] != MAGIC[..known] {
-            return self.without("it does not log in, and quorum.auth.serverRequireSasl is true");
+            return self.without(
+                "the peer does not authenticate, and quorum.auth.serverRequireSasl is true",
+            );
         }
         let (_, token) = match packet::take(inbound) {
             Ok(None) => return Ok(Next::Read),
             Ok(Some(packet)) => packet,
-            Err(NoPacket) => return self.refuse("its login is malformed".to_owned()),
+            Err(NoPacket) => {
+                return self.refuse("the peer's authentication message is malformed".to_owned());
+            }
         };
         self.rounds += 1;
         if self.rounds > ROUNDS_MAX {
-            return self.refuse("its login does not come to an end".to_owned());
+            return self.refuse("the peer's authentication takes too many steps".to_owned());
         }
         match self.login.step(&token) {
             Ok(Answer::Challenge(token)) => Ok(Next::Send(packet::make(Status::GoesOn, &token))),
             Ok(Answer::Accepted(accepted)) => {
                 Ok(Next::GoOn(packet::make(Status::LoggedIn, &accepted.token)))
             }
-            Err(reason) => self.refuse(format!("its login is refused: {reason}")),
+            Err(reason) => self.refuse(format!("the peer failed to authenticate: {reason}")),
         }
     }
 
@@ -119,7 +127,10 @@ impl Accepting {
     /// # Errors
     /// If a login is required.
     pub fn end(&self) -> Result<(), NoLogin> {
-        self.without("it ends without a login, and quorum.auth.serverRequireSasl is true").map(drop)
+        self.without(
+            "the peer finished without authenticating, and quorum.auth.serverRequireSasl is true",
+        )
+        .map(drop)
     }
 
     fn without(&self, reason: &str) -> Result<Next, NoLogin> {

@@ -76,13 +76,13 @@ pub enum Refused {
     #[error("{0}")]
     Malformed(&'static str),
     /// There is no user with this name.
-    #[error("there is no user {0:?}")]
+    #[error("unknown user {0:?}")]
     UnknownUser(String),
     /// The client does not know the user's password.
-    #[error("wrong password of user {0:?}")]
+    #[error("wrong password for user {0:?}")]
     WrongPassword(String),
     /// The client is logging in to something else.
-    #[error("the client logs in to {0:?}")]
+    #[error("the client authenticates to another service, {0:?}")]
     OtherService(String),
     /// Another mechanism has refused it.
     #[error("{0}")]
@@ -134,16 +134,16 @@ impl Shared {
         let user = text(needed("username")?).map_err(|_| MALFORMED)?;
         let uri = needed("digest-uri")?;
         if needed("nonce")? != nonce.as_bytes() || needed("nc")? != FIRST_USE.as_bytes() {
-            return Err(Refused::Malformed("the answer is to another challenge"));
+            return Err(Refused::Malformed("the response does not match the challenge"));
         }
         if only("qop")?.is_some_and(|qop| qop != b"auth") {
-            return Err(Refused::Malformed("the client wants the connection wrapped"));
+            return Err(Refused::Malformed("the client requires a SASL security layer"));
         }
         if !uri.eq_ignore_ascii_case(self.service.uri().as_bytes()) {
             return Err(Refused::OtherService(String::from_utf8_lossy(uri).into_owned()));
         }
         if only("realm")?.unwrap_or_default() != self.service.server.as_bytes() {
-            return Err(Refused::Malformed("the user is of another realm"));
+            return Err(Refused::Malformed("the user belongs to another realm"));
         }
         let Some(password) = self.users.get(&user) else { return Err(Refused::UnknownUser(user)) };
         let proof = Proof {
@@ -178,7 +178,7 @@ impl Login for DigestLogin {
                 Ok(Answer::Challenge(self.accounts.0.challenge(&self.nonce)))
             }
             State::Challenged => self.accounts.0.check(&self.nonce, token).map(Answer::Accepted),
-            State::Over => Err(Refused::Malformed("the login is over")),
+            State::Over => Err(Refused::Malformed("authentication has already finished")),
         }
     }
 }
@@ -188,7 +188,7 @@ fn is_same(a: &[u8], b: &[u8]) -> bool {
     a.len() == b.len() && a.iter().zip(b).fold(0, |differs, (a, b)| differs | (a ^ b)) == 0
 }
 
-const MALFORMED: Refused = Refused::Malformed("the token is not one of DIGEST-MD5");
+const MALFORMED: Refused = Refused::Malformed("not a DIGEST-MD5 token");
 /// Bytes of a nonce: enough that none comes again by chance.
 const NONCE_SIZE: usize = 16;
 

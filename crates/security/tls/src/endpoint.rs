@@ -298,14 +298,14 @@ fn client_side(options: &Options) -> Result<ClientSide, Error> {
 
 fn trust(options: &Options, provider: &Arc<CryptoProvider>) -> Result<Arc<Trust>, Error> {
     Trust::read(options, provider)?.ok_or_else(|| {
-        let cause = "a trust store is needed, for the other side's certificate is checked";
+        let cause = "a trust store is required to verify the peer's certificate";
         Error::Settings(cause.to_owned())
     })
 }
 
 fn versions(options: &Options) -> Result<Vec<&'static SupportedProtocolVersion>, Error> {
     if options.versions.is_empty() {
-        return Err(Error::Settings("no version of TLS is allowed".to_owned()));
+        return Err(Error::Settings("no TLS version is enabled".to_owned()));
     }
     let versions = options.versions.iter().map(|version| match version {
         Version::Tls12 => &version::TLS12,
@@ -332,7 +332,7 @@ fn provider(options: &Options) -> Result<Arc<CryptoProvider>, Error> {
         if provider.cipher_suites.is_empty() {
             let all: Vec<String> = ring::ALL_CIPHER_SUITES.iter().map(java_name).collect();
             return Err(Error::Settings(format!(
-                "none of the cipher suites {} can be used; there are {}",
+                "none of the cipher suites {} is supported; the supported suites are {}",
                 allowed.join(", "),
                 all.join(", ")
             )));

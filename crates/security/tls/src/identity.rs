@@ -59,5 +59,5 @@ pub(crate) fn parse(der: &[u8]) -> Option<X509Certificate<'_>> {
     X509Certificate::from_der(der).ok().map(|(_, parsed)| parsed)
 }
 
-const TWO_FILES: &str = "if the certificate and the key are two PEM files, name both, with a comma \
-     between them";
+const TWO_FILES: &str =
+    "if the certificate and the key are in two PEM files, list both, separated by a comma";

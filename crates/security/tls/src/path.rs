@@ -183,7 +183,9 @@ fn explain(error: webpki::Error, own: &[u8]) -> rustls::Error {
         webpki::Error::CertNotValidYet { time, not_before } => {
             CertificateError::NotValidYetContext { time, not_before }.into()
         }
-        webpki::Error::InvalidCertValidity => misuse("or its issuer ends before it begins"),
+        webpki::Error::InvalidCertValidity => {
+            misuse("or its issuer expires before it becomes valid")
+        }
         webpki::Error::NameConstraintViolation => {
             misuse("has a name that the nameConstraints of its CA do not allow")
         }

@@ -79,12 +79,11 @@ fn watch<T>(
             Ok(value) => {
                 review(options, &value);
                 current.set(value);
-                tracing::info!("new connections use the changed files of keys and certificates");
+                tracing::info!("reloaded keys and certificates; new connections use them");
             }
             Err(error) => tracing::error!(
                 %error,
-                "the changed files of keys and certificates cannot be used; connections go on with \
-                 the old ones"
+                "cannot load the changed keys and certificates; the old ones stay in use"
             ),
         }
     }

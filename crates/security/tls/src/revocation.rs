@@ -107,7 +107,8 @@ impl Revocation {
         purpose: Purpose,
     ) -> io::Result<()> {
         let path = path::find(chain, &self.trusted.roots, purpose, UnixTime::now());
-        let path = path.map_err(|why| refusal(format!("its certificate is not trusted: {why}")))?;
+        let path =
+            path.map_err(|why| refusal(format!("the peer's certificate is not trusted: {why}")))?;
         let all = async {
             for link in path {
                 let name = link.to_string();
@@ -117,8 +118,8 @@ impl Revocation {
                         return Err(refusal(format!("{name} was revoked at {since}")));
                     }
                     Verdict::Unknown(cause) => {
-                        let doubt = "nobody can tell whether it is revoked";
-                        return Err(refusal(format!("{name} is refused, for {doubt}: {cause}")));
+                        let doubt = "its revocation status is unknown";
+                        return Err(refusal(format!("{name} is refused because {doubt}: {cause}")));
                     }
                 }
             }
@@ -173,11 +174,11 @@ impl Sources {
         question: &Question,
         link: &Link,
     ) -> Result<Answer<Verdict>, String> {
-        let text = ocsp::responder(&link.certificate).ok_or("it names no responder of OCSP")?;
+        let text = ocsp::responder(&link.certificate).ok_or("it names no OCSP responder")?;
         let bytes = question.encode().map_err(|error| error.to_string())?;
         let answer = fetch(&text, Some(&bytes), ANSWER_SIZE_MAX, ANSWER_MAX).await?;
         let verdict = question.judge(&answer, UnixTime::now());
-        verdict.map_err(|cause| format!("the responder {text} is of no use: {cause}"))
+        verdict.map_err(|cause| format!("the responder {text} is unusable: {cause}"))
     }
 
     async fn ask_lists(&self, link: &Link, thread: &Handle) -> Result<Answer<Verdict>, String> {
@@ -189,7 +190,7 @@ impl Sources {
         for address in lists::addresses(&link.certificate) {
             let judged = self.download(&address, thread).await.and_then(|list| {
                 lists::judge(&list, link, now())
-                    .map_err(|why| format!("the revocation list {address} is of no use: {why}"))
+                    .map_err(|why| format!("the revocation list {address} is unusable: {why}"))
             });
             match judged {
                 Ok(answer) => return Ok(answer),
@@ -219,11 +220,11 @@ async fn fetch(
     time_max: Duration,
 ) -> Result<Vec<u8>, String> {
     let address = Address::parse(text)
-        .ok_or_else(|| format!("it names {text:?}, which is no address of plain HTTP"))?;
+        .ok_or_else(|| format!("it names {text:?}, which is not a plain HTTP URL"))?;
     match timeout(time_max, address.ask(question, size_max)).await {
         Ok(Ok(answer)) => Ok(answer),
-        Ok(Err(error)) => Err(format!("{text} does not answer: {error}")),
-        Err(_) => Err(format!("{text} does not answer within {} s", time_max.as_secs())),
+        Ok(Err(error)) => Err(format!("{text} does not respond: {error}")),
+        Err(_) => Err(format!("{text} did not respond within {} s", time_max.as_secs())),
     }
 }
 
@@ -260,8 +261,8 @@ const LOOKUPS_MAX: usize = 4;
 const BRIEFLY: u64 = 1;
 /// By how many seconds clocks may differ, as in Java.
 const SKEW: u64 = 15 * 60;
-const NOBODY: &str = "nobody asks any more, for this server ends";
-const TOO_LATE: &str = "nobody has said in time whether its certificate is revoked";
+const NOBODY: &str = "the revocation check was cancelled because this server is stopping";
+const TOO_LATE: &str = "the revocation check of the peer's certificate timed out";
 
 #[cfg(test)]
 mod tests;

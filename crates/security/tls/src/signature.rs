@@ -15,7 +15,7 @@ use sha2::{Sha256, Sha384, Sha512};
 /// Why a signature does not count.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Refusal {
-    #[error("a signature that is not valid")]
+    #[error("an invalid signature")]
     Invalid,
     #[error("{0}, which is unsafe")]
     Unsafe(String),
@@ -209,7 +209,7 @@ fn curve(parameters: Option<AnyRef<'_>>) -> Result<KeyKind, Refusal> {
         Some("1.3.132.0.34") => Ok(KeyKind::P384),
         Some("1.3.132.0.35") => Ok(KeyKind::P521),
         Some(other) => Err(Refusal::Unsupported(format!("a key on the curve {}", named(other)))),
-        None => Err(Refusal::Unsupported("a key on a curve without a name".to_owned())),
+        None => Err(Refusal::Unsupported("a key on an unnamed curve".to_owned())),
     }
 }
 

@@ -40,7 +40,7 @@ pub(crate) fn load(
     let is_large = public.parsed().is_ok_and(|it| it.key_size() > RSA_BITS_MAX);
     signer.filter(|signer| belongs_to(&**signer, &key)).ok_or_else(|| match is_large {
         true => format!("its RSA key is too large to sign with; {SUPPORTED}"),
-        false => "none of its certificates belongs to its private key".to_owned(),
+        false => "none of its certificates matches its private key".to_owned(),
     })
 }
 

@@ -44,7 +44,7 @@ pub(crate) fn read(store: &Store) -> Result<Contents, Error> {
         return Err(Error::file(path, BCFKS));
     }
     if files.len() > 1 && format != Format::Pem {
-        return Err(Error::file(path, "there is no such file, and only PEM files can be listed"));
+        return Err(Error::file(path, "no such file; only PEM files can be given as a list"));
     }
     let mut bytes = Vec::new();
     for file in &files {
@@ -85,7 +85,7 @@ pub(crate) fn read_file(path: &Path) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     File::open(path)?.take(FILE_SIZE_MAX + 1).read_to_end(&mut bytes)?;
     if bytes.len() as u64 > FILE_SIZE_MAX {
-        let cause = format!("longer than {FILE_SIZE_MAX} bytes, so it is none of these files");
+        let cause = format!("larger than {FILE_SIZE_MAX} bytes, the limit for TLS files");
         return Err(io::Error::new(io::ErrorKind::InvalidData, cause));
     }
     Ok(bytes)
@@ -116,10 +116,10 @@ fn password(password: &Password) -> Result<String, Error> {
 
 /// The largest file that is read: a hundred times what the authorities of all browsers take.
 const FILE_SIZE_MAX: u64 = 16 << 20;
-const EXTENSION_UNKNOWN: &str = "the extension does not say the format: name the file .jks, .p12 or .pem, or set its type to \
-     JKS, PKCS12 or PEM";
-const BCFKS: &str = "BCFKS is the format of BouncyCastle's FIPS library and cannot be read here: make a PKCS#12 \
-     file of it with keytool -importkeystore -deststoretype PKCS12";
+const EXTENSION_UNKNOWN: &str = "cannot determine the format from the extension: name the file \
+                                 .jks, .p12 or .pem, or set its type to JKS, PKCS12 or PEM";
+const BCFKS: &str = "BCFKS, the format of BouncyCastle's FIPS library, is not supported: convert \
+                     the file to PKCS#12 with keytool -importkeystore -deststoretype PKCS12";
 
 #[cfg(test)]
 mod tests;

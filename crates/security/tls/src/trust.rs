@@ -191,7 +191,7 @@ fn revocation(
 ) -> Result<Revocation, Error> {
     let asks_responders = online == Online::Responders;
     Revocation::start(Arc::clone(roots), Arc::clone(provider), asks_responders, lists)
-        .map_err(|error| Error::Settings(format!("cannot ask for revoked certificates: {error}")))
+        .map_err(|error| Error::Settings(format!("cannot check for revoked certificates: {error}")))
 }
 
 fn revocation_lists(path: &Path) -> Result<Vec<CertificateRevocationListDer<'static>>, Error> {
@@ -324,4 +324,4 @@ fn host(name: &ServerName<'_>) -> Host {
 const PEER_IS_ISSUER: &str = "a peer's own certificate is a CA in the trust store, so that peer can \
      issue certificates with any name; replace it by one with basicConstraints CA:FALSE";
 const NOTHING_TRUSTED: &str =
-    "it has no trusted certificate that can be used; add one with keytool -importcert";
+    "it has no usable trusted certificate; add one with keytool -importcert";

@@ -11,8 +11,8 @@ use server::Health;
 /// Whether the process works. It need not serve anybody.
 pub(crate) fn live(subject: &Subject) -> Response {
     match subject.handle().map(server::Handle::health) {
-        None => line(StatusCode::OK, "the server recovers its data"),
-        Some(Health::Serves(_) | Health::Waits(_)) => line(StatusCode::OK, "the server runs"),
+        None => line(StatusCode::OK, "the server is recovering its data"),
+        Some(Health::Serves(_) | Health::Waits(_)) => line(StatusCode::OK, "the server is running"),
         Some(Health::Failed(reason)) => line(StatusCode::SERVICE_UNAVAILABLE, &reason),
     }
 }
@@ -20,7 +20,7 @@ pub(crate) fn live(subject: &Subject) -> Response {
 /// Whether the server has recovered its data and listens.
 pub(crate) fn started(subject: &Subject) -> Response {
     match subject.handle() {
-        None => line(StatusCode::SERVICE_UNAVAILABLE, "the server recovers its data"),
+        None => line(StatusCode::SERVICE_UNAVAILABLE, "the server is recovering its data"),
         Some(_) => line(StatusCode::OK, "the server has started"),
     }
 }
@@ -28,9 +28,9 @@ pub(crate) fn started(subject: &Subject) -> Response {
 /// Whether clients are served: in a quorum, alone, or with reads only.
 pub(crate) fn ready(subject: &Subject) -> Response {
     match subject.handle().map(server::Handle::health) {
-        None => line(StatusCode::SERVICE_UNAVAILABLE, "the server recovers its data"),
+        None => line(StatusCode::SERVICE_UNAVAILABLE, "the server is recovering its data"),
         Some(Health::Serves(role)) => {
-            line(StatusCode::OK, &format!("clients are served; server state: {role}"))
+            line(StatusCode::OK, &format!("serving clients; server state: {role}"))
         }
         Some(Health::Waits(reason) | Health::Failed(reason)) => {
             line(StatusCode::SERVICE_UNAVAILABLE, &reason)

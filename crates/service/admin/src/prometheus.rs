@@ -79,4 +79,4 @@ impl Window {
 
 const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 const EXPIRY: &str = "http_cert_expiry_timestamp_seconds";
-const EXPIRY_HELP: &str = "When a certificate of the HTTP ports, or its CA, expires, since 1970.";
+const EXPIRY_HELP: &str = "Expiry of a certificate of the HTTP ports, or of its CA, as Unix time.";

@@ -144,7 +144,7 @@ async fn shed(site: &Site, command: &str, body: Body) -> Answer {
         return wrong("Percentage must be between 0 and 100");
     };
     let shed = site.subject.handle().map_or(0, |handle| handle.shed(percentage));
-    tracing::info!(percentage, shed, "an operator had connections closed");
+    tracing::info!(percentage, shed, "closed connections at an operator's request");
     let answer = Object::default()
         .with("connections_shed", shed)
         .with("percentage_requested", u32::from(percentage));

@@ -26,7 +26,7 @@ pub struct Site {
 #[derive(Debug, thiserror::Error)]
 pub enum SiteError {
     /// The system gives no thread.
-    #[error("the system gives no thread for the HTTP ports: {0}")]
+    #[error("cannot start a thread for the HTTP ports: {0}")]
     Thread(#[from] io::Error),
     /// Metrics were asked for and cannot be served.
     #[error("cannot boot the metrics provider: {0}")]

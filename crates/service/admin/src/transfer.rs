@@ -61,7 +61,7 @@ pub(crate) async fn snapshot(
             Answer::new(command, Object::default()).with_headers(headers(zxid, len)).into_response()
         }
         Err(reason) => {
-            tracing::warn!(reason, "no snapshot for an operator");
+            tracing::warn!(reason, "cannot take the snapshot that an operator requested");
             refused(StatusCode::INTERNAL_SERVER_ERROR, &reason)
         }
     }
@@ -101,7 +101,7 @@ pub(crate) async fn restore(
         }
         Err(error) => {
             site.count(|counters| counters.restore_error_count += 1);
-            tracing::warn!(%error, "no snapshot was restored");
+            tracing::warn!(%error, "the restore failed");
             refused(StatusCode::INTERNAL_SERVER_ERROR, &error.to_string())
         }
     }

@@ -35,23 +35,23 @@ macro_rules! words {
 
 words! {
     Conf "conf" true "The configuration in use.",
-    Cons "cons" true "Every connection in full.",
+    Cons "cons" true "Details of every connection.",
     Crst "crst" true "Resets the connections' statistics.",
     Dirs "dirs" true "The sizes of the data and log directories.",
     Dump "dump" true "Sessions, ephemeral nodes and connections.",
     Envi "envi" false "The environment of the process.",
     Gtmk "gtmk" false "The trace mask.",
-    Hash "hash" true "The digests of the tree at the last positions.",
+    Hash "hash" true "The most recent digests of the tree.",
     Isro "isro" false "Whether the server is read-only.",
     Mntr "mntr" true "Every metric.",
-    Ruok "ruok" false "Whether the process answers.",
+    Ruok "ruok" false "Whether the process responds.",
     Srst "srst" true "Resets the server's statistics.",
-    Srvr "srvr" true "The server in short.",
-    Stat "stat" true "The server in short, with its connections.",
+    Srvr "srvr" true "A summary of the server.",
+    Stat "stat" true "A summary of the server and its connections.",
     Stmk "stmk" false "Sets the trace mask.",
     Wchc "wchc" true "Watches by session.",
     Wchp "wchp" true "Watches by path.",
-    Wchs "wchs" true "How many watches there are.",
+    Wchs "wchs" true "The number of watches.",
 }
 
 /// What telnet sends when it is interrupted: no word and no length, the connection is closed.

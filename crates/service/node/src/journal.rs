@@ -275,7 +275,7 @@ impl<D: Disk> Recorder<D> {
     /// # Panics
     /// If a job is under way.
     pub fn commit(&mut self) -> Result<Progress, Error> {
-        assert!(self.syncing.is_none(), "the sync under way ends first");
+        assert!(self.syncing.is_none(), "the sync in progress ends first");
         if !self.is_dirty() {
             return Ok(Progress::Idle);
         }

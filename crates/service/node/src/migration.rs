@@ -82,7 +82,8 @@ pub struct Moved {
 pub enum MigrateError {
     /// There is nothing to move.
     #[error(
-        "{}: no data of engine={engine}: name the dataDir of a member that has it", dir.display()
+        "{}: no data for engine={engine}: specify the dataDir of a member that has it",
+        dir.display()
     )]
     NoData {
         /// The directory where it should be.
@@ -91,7 +92,7 @@ pub enum MigrateError {
         engine: String,
     },
     /// The data belongs to the wanted engine already.
-    #[error("{}: the data here is of engine={engine} already: nothing is to be moved", dir.display())]
+    #[error("{}: the data is already for engine={engine}: nothing to migrate", dir.display())]
     AlreadyThere {
         /// The directory of its snapshots.
         dir: PathBuf,
@@ -100,8 +101,9 @@ pub enum MigrateError {
     },
     /// The directories of the new data are not empty.
     #[error(
-        "{}: there are files of engine={engine} already: if they are not to count, move them away \
-         and call this again", dir.display()
+        "{}: files for engine={engine} already exist: to discard them, move them away and run this \
+         again",
+        dir.display()
     )]
     TargetInUse {
         /// The directory with files in it.
@@ -111,14 +113,16 @@ pub enum MigrateError {
     },
     /// There is data of two engines, and no note says which counts.
     #[error(
-        "here is data of engine={}, in {}, and of engine={}, in {}: move away what is not to count",
+        "found data for engine={} in {} and for engine={} in {}: move away the data that should \
+         not be used",
         .0[0].0, .0[0].1.display(), .0[1].0, .0[1].1.display()
     )]
     TwoData(Box<[(EngineKind, PathBuf); 2]>),
     /// The journal belongs to another member.
     #[error(
-        "{}: the journal is that of member {found}, this is member {me}: correct dataDir or myid, \
-         or name the directory with --from-data if it is to be copied", dir.display()
+        "{}: the journal belongs to member {found}, but this is member {me}: correct dataDir or \
+         myid, or use --from-data to copy that directory",
+        dir.display()
     )]
     OtherMember {
         /// The directory of the journal.
@@ -130,33 +134,37 @@ pub enum MigrateError {
     },
     /// The journal belongs to another cluster.
     #[error(
-        "{}: the journal is that of another cluster: correct dataDir or quorate.cluster",
+        "{}: the journal belongs to another cluster: correct dataDir or quorate.cluster",
         .0.display()
     )]
     OtherCluster(PathBuf),
     /// The member has lost its data once. Its log may lack entries that it acknowledged, so it must
     /// not count as history.
     #[error(
-        "{}: this member has lost its data once, and its log may lack what others were promised: \
-         take the data of another one with --from-data", .0.display()
+        "{}: this member once lost its data, so its log may lack entries that it acknowledged: use \
+         another member's data with --from-data",
+        .0.display()
     )]
     Lost(PathBuf),
     /// The member has no journal, or has lost its data and has not caught up yet.
     #[error(
-        "{}: the journal is missing, or its member has not caught up yet: name the dataLogDir, or \
-         take another member's data", .0.display()
+        "{}: the journal is missing, or its member has not caught up yet: specify the dataLogDir, \
+         or use another member's data",
+        .0.display()
     )]
     Incomplete(PathBuf),
     /// The tree of another member was only partly installed when the server stopped.
     #[error(
-        "{}: a state that came from a leader is not wholly in place: start the server, let it join \
-         its ensemble, stop it, and call this again", .0.display()
+        "{}: a snapshot from the leader is not fully installed: start the server, let it join its \
+         ensemble, stop it, and run this again",
+        .0.display()
     )]
     HalfInstalled(PathBuf),
     /// The log leads to another tree than the digests in it say.
     #[error(
-        "{}: the tree does not have the digest that the log says, {mismatches} times: its data is damaged; \
-         take another member's with --from-data", dir.display()
+        "{}: the tree's digest differs from the log's {mismatches} times: the data is damaged; use \
+         another member's with --from-data",
+        dir.display()
     )]
     Digest {
         /// The directory of the snapshots.
@@ -165,7 +173,7 @@ pub enum MigrateError {
         mismatches: u64,
     },
     /// An entry of the log is not a transaction.
-    #[error("{}: the entry at {at} is no transaction: the data is damaged", dir.display())]
+    #[error("{}: the entry at {at} is not a transaction: the data is damaged", dir.display())]
     Slot {
         /// The directory of the journal.
         dir: PathBuf,
@@ -173,10 +181,10 @@ pub enum MigrateError {
         at: Zxid,
     },
     /// Raft's term is too high for one of ZooKeeper's epochs.
-    #[error("term {0} is too high for an epoch of ZooKeeper's")]
+    #[error("term {0} is too high for a ZooKeeper epoch")]
     Term(u64),
     /// The members have groups or weights, which only ZooKeeper's own protocol knows.
-    #[error("there are groups or weights, which this engine does not know: remove them first")]
+    #[error("this engine does not support groups or weights: remove them first")]
     Groups,
     /// The old data cannot be recovered.
     #[error(transparent)]

@@ -56,10 +56,10 @@ pub struct Durable {
 }
 
 /// What to tell operators about a member whose outcome is unknown.
-pub const UNKNOWN_STATE: &str = "there is no database here, or it was lost: this member does not \
-                                 vote before it has synchronized with a leader, which it does by \
-                                 itself. If the whole ensemble begins anew, make an empty file \
-                                 `initialize` in dataLogDir and start again";
+pub const UNKNOWN_STATE: &str = "the database is missing or was lost: this member will synchronize \
+                                 with a leader automatically, and does not vote until then. If the \
+                                 whole ensemble is new, create an empty file `initialize` in \
+                                 dataLogDir and restart";
 
 /// Why a member cannot start on its data.
 #[derive(Debug, thiserror::Error)]
@@ -71,8 +71,11 @@ pub enum RecoverError {
     #[error(transparent)]
     Storage(#[from] storage::Error),
     /// The journal is undamaged, but its contents are nothing that this release writes.
-    #[error("{}: {what} cannot be read: it was written by another release; migrate the data with \
-             that release, or let this member join anew", dir.display())]
+    #[error(
+        "{}: {what} cannot be read: it was written by another release; migrate the data with that \
+         release, or let this member rejoin",
+        dir.display()
+    )]
     Slots {
         /// The directory of the journal.
         dir: PathBuf,
@@ -81,9 +84,10 @@ pub enum RecoverError {
     },
     /// The journal begins after a snapshot that is missing.
     #[error(
-        "{}: the journal begins behind the state at {at}, and the newest good snapshot is of \
+        "{}: the journal starts after the state at {at}, but the newest valid snapshot is at \
          {found}: restore the snapshot from a backup, or remove this member from its ensemble, \
-         move its directory aside and let it join anew", dir.display()
+         move its directory aside and let it rejoin",
+        dir.display()
     )]
     SnapshotLost {
         /// The directory of the journal.
@@ -97,7 +101,7 @@ pub enum RecoverError {
     #[error(transparent)]
     Engine(#[from] replication::Corrupt),
     /// The engine cannot run with these members.
-    #[error("the members make no configuration for this engine: {0}")]
+    #[error("the members are not a valid configuration for this engine: {0}")]
     Members(#[from] raft::ConfigurationError),
 }
 

@@ -113,7 +113,7 @@ pub(crate) fn adopt<D: Disk>(
             let servers = servers.join(", ");
             return Err(StartError::Removed { me, version, servers, path });
         }
-        tracing::info!(version, "the configuration is the one in the data directory");
+        tracing::info!(version, "using the configuration from the data directory");
         ensemble.committed = committed;
     }
     ensemble.last_seen = next.filter(later(ensemble.committed.version()));
@@ -130,13 +130,16 @@ pub(crate) fn changed(ensemble: &mut Ensemble, text: &str) -> Option<Address> {
     let before = before.server(me)?;
     let Some(now) = now else {
         tracing::warn!(
-            "this server is no member any more: it goes on without a vote until it is stopped, \
-             and cannot be started again as it is"
+            "this server was removed from the ensemble: it keeps running without a vote until it \
+             is stopped, and cannot be restarted as it is"
         );
         return None;
     };
     if before.addresses() != now.addresses() {
-        tracing::warn!("the addresses for other members have changed: restart this server to move");
+        tracing::warn!(
+            "this server's quorum or election address has changed: restart it to use the new \
+             address"
+        );
     }
     now.client().filter(|client| before.client() != Some(*client)).cloned()
 }
@@ -268,9 +271,9 @@ mod tests {
         assert_eq!((ensemble.committed.version(), refused.exit_code()), (0, 2));
         assert_eq!(
             refused.to_string(),
-            "/d/configuration: this server is 1, and by the configuration 10000000a the servers \
-             are 2, 3, 4: it has been removed. Remove that file to start it as one that joins: \
-             the command line must list the servers as they are now, and this one"
+            "/d/configuration: this server is 1, but configuration 10000000a lists the servers 2, \
+             3, 4: it was removed. To start it as a joining server, delete that file and list the \
+             current servers and this one on the command line"
         );
         write_text(&disk, &kept, None).unwrap();
         adopt(&disk, Path::new("/d"), &mut ensemble).unwrap();

@@ -387,7 +387,7 @@ impl Driver {
 
     /// The member cannot go on, so the server has to be stopped.
     fn end(&mut self, reason: String) {
-        tracing::error!(reason, "stopping: the member cannot go on");
+        tracing::error!(reason, "stopping: the member cannot continue");
         self.is_over = true;
         self.failed_journal = self.journal.take();
         self.failure.come(reason);

@@ -26,8 +26,9 @@ use storage::{DirLock, Dirs, Disk, LockError};
 pub enum EngineError {
     /// The data in force is that of another engine.
     #[error(
-        "{}: the data here is that of engine={found}: start with that, or stop here and move it \
-         with `quorate migrate`", dir.display()
+        "{}: the data belongs to engine={found}: start with that engine, or convert the data with \
+         `quorate migrate`",
+        dir.display()
     )]
     OtherData {
         /// The directory of its snapshots.
@@ -39,13 +40,15 @@ pub enum EngineError {
     #[error("{}: `quorate recover` was interrupted: run it again", .0.display())]
     Recovering(PathBuf),
     /// The engine cannot run with these members.
-    #[error("the server lines make no configuration for this engine: {0}")]
+    #[error("the server lines are not a valid configuration for this engine: {0}")]
     Members(#[from] replication::ConfigurationError),
     /// So many members cannot decide.
     #[error("quorate.paxos.writeQuorum: {0}")]
     WriteQuorum(#[from] ::paxos::QuorumError),
     /// This server is to join an ensemble, but no other server is listed.
-    #[error("quorate.join=true, and without this server the server lines make no ensemble: {0}")]
+    #[error(
+        "quorate.join=true, but the server lines are not a valid ensemble without this server: {0}"
+    )]
     Alone(String),
     /// It is not clear which engine's data is in force, or a directory cannot be read.
     #[error(transparent)]
@@ -145,7 +148,11 @@ pub(crate) fn journal_was_read(engine: EngineKind, log: &broadcast::Log) {
         }
         EngineKind::Totem => {
             let epoch = log.registers.get(::totem::replica::EPOCH).copied().unwrap_or(0);
-            tracing::info!(entries, epoch, "journal read: what of it is decided, the ring tells");
+            tracing::info!(
+                entries,
+                epoch,
+                "journal read; the ring will determine which entries are committed"
+            );
         }
         EngineKind::Paxos => {
             let ballot = paxos::promised(log);
@@ -154,7 +161,7 @@ pub(crate) fn journal_was_read(engine: EngineKind, log: &broadcast::Log) {
     }
 }
 
-const JOURNAL_READ: &str = "journal read: what of it is decided, a leader tells";
+const JOURNAL_READ: &str = "journal read; the leader will determine which entries are committed";
 
 /// Turns a cluster's name into a number (FNV-1a), which differs for other names.
 fn cluster_id(name: &str) -> u64 {

@@ -45,14 +45,18 @@ pub(crate) fn snapshot(service: &Arc<Service>) -> Result<Snapshot, String> {
         }
     }
     if !has_log {
-        return Err("writes went on, and with this engine only a tree that stands still can be \
-                    sent: try again when fewer clients write"
-            .to_owned());
+        return Err(
+            "the tree changed during the transfer, and this engine can only send an unchanged \
+             tree: try again when fewer clients write"
+                .to_owned(),
+        );
     }
     if !has_memory() {
-        return Err("writes went on, and there is no memory for a second tree: try again when \
-                    fewer clients write"
-            .to_owned());
+        return Err(
+            "the tree changed during the transfer, and there is not enough memory for a copy: try \
+             again when fewer clients write"
+                .to_owned(),
+        );
     }
     at(service, last)
 }

@@ -91,7 +91,7 @@ impl Handle {
         match service.mode() {
             Some(mode) => Health::Serves(mode.name()),
             None => Health::Waits(match service.published.standing() {
-                Some(standing) => format!("no clients are served: {}", standing.peer_state()),
+                Some(standing) => format!("not serving clients: {}", standing.peer_state()),
                 None => "the server has not found its ensemble yet".to_owned(),
             }),
         }

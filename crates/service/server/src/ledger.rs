@@ -135,7 +135,7 @@ impl<D: Disk> DiskLedger<D> {
 
     fn took(&mut self, done: ChoreDone<D::File>) {
         if let ChoreDone::Ahead(Err(error)) = &done {
-            tracing::warn!(%error, "no space could be reserved ahead of the log");
+            tracing::warn!(%error, "cannot preallocate space for the log");
         }
         if let Err(error) = self.journal.chore_done(done) {
             self.chore_error.get_or_insert(error);
@@ -157,7 +157,7 @@ impl<D: Disk> DiskLedger<D> {
         match result {
             Err(error) if error.may_pass() => {
                 if !self.lacks_files {
-                    tracing::error!(%error, "writes wait until a file can be opened");
+                    tracing::error!(%error, "writes are blocked until a file can be opened");
                 }
                 self.lacks_files = true;
                 Ok(Progress::Idle)
@@ -251,7 +251,7 @@ impl<D: Disk> Drop for DiskLedger<D> {
             let _ = self.journal.end_sync(done); // what failed is not synced again below
         }
         if let Err(error) = self.journal.close() {
-            tracing::debug!(%error, "the next start gives back what was reserved and not used");
+            tracing::debug!(%error, "unused preallocated space will be released at the next start");
         }
     }
 }

@@ -209,7 +209,7 @@ impl Acceptor {
         let listener = self.moves.borrow_and_update().try_clone();
         match listener.and_then(TcpListener::from_std) {
             Ok(listener) => self.listener = listener,
-            Err(error) => tracing::error!(%error, "clients cannot be accepted at the new address"),
+            Err(error) => tracing::error!(%error, "cannot accept clients at the new address"),
         }
     }
 

@@ -20,14 +20,14 @@ pub enum MigrationError {
     DataDir(#[from] LockError),
     /// The configuration is that of a server alone.
     #[error(
-        "a server that runs alone has neither an engine nor a quorum: give it a server line, a myid and \
+        "a standalone server has neither an engine nor a quorum: give it a server line, a myid and \
          standaloneEnabled=false"
     )]
     Alone,
     /// ZAB takes its members from the file, which lists more voters than this one.
     #[error(
-        "over ZAB the server lines say who votes: remove all but this server's, as a participant, \
-         set standaloneEnabled=false, and run this again"
+        "with ZAB the server lines define the voters: keep only this server's line, as a \
+         participant, set standaloneEnabled=false, and run this again"
     )]
     OtherVoters,
     /// The configuration that the member keeps in its data directory cannot be used.

@@ -51,13 +51,13 @@ fn run(service: &Arc<Service>, path: &Path, stopped: &Receiver<()>) {
             Err(error) => {
                 if last != Some(false) {
                     let path = path.display();
-                    tracing::warn!(%path, %error, "the oracle cannot be read: it counts as a no");
+                    tracing::warn!(%path, %error, "cannot read the oracle: treating it as a no");
                 }
                 false
             }
         };
         if last.replace(may_go_on) != Some(may_go_on) {
-            tracing::info!(may_go_on, "the oracle says whether this server may go on alone");
+            tracing::info!(may_go_on, "the oracle decided whether this server may continue alone");
             service.look(|driver| driver.oracle_says(may_go_on));
             service.settle(); // what that has led to
         }

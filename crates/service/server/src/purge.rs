@@ -48,7 +48,7 @@ fn run<D: Disk>(disk: &D, dirs: &Dirs, retain: usize, interval: Duration, stoppe
                 }
                 tracing::info!(removed = removed.len(), retain, "Purge task completed.");
             }
-            Err(error) => tracing::error!(%error, "purging failed; it is tried again later"),
+            Err(error) => tracing::error!(%error, "purging failed; it will be retried later"),
         }
         match stopped.recv_timeout(interval) {
             Err(RecvTimeoutError::Timeout) => {}

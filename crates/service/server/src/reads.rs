@@ -50,7 +50,7 @@ impl Reads {
             while for_thread.drive(Pace::Whole) {}
         });
         if let Err(error) = spawned {
-            let input = read.failed(format!("no thread for it: {error}"));
+            let input = read.failed(format!("cannot start a thread: {error}"));
             service.inbox.tell(Fact::Answer(input));
         }
     }

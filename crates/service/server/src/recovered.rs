@@ -125,7 +125,7 @@ fn zab_registers<D: Disk>(disk: &D, dirs: &Dirs) -> Result<BTreeMap<String, i64>
 /// What an observer starts with that keeps no state.
 fn begun_in_memory<D: Disk>(settings: &Settings) -> Found<D> {
     tracing::info!(
-        "syncEnabled=false: the whole state comes from the ensemble, and stays in memory"
+        "syncEnabled=false: the state is fetched from the ensemble and kept only in memory"
     );
     let node::RecoveredMember { tree, restored, durable } = node::begin_in_memory(settings.tree());
     let took = Took { snapshot: Duration::ZERO, replay: Duration::ZERO };
@@ -138,7 +138,9 @@ fn found_slots<D: Disk>(engine: EngineKind, found: RecoveredSlots<D>, took: Took
     report(&tree, &restored, &took);
     if let Some(TornTail { path, offset, bytes, damage }) = torn {
         let file = path.display();
-        tracing::warn!(%file, offset, bytes, %damage, "the journal's last write was torn, and is cut");
+        tracing::warn!(
+            %file, offset, bytes, %damage, "truncated a torn write at the end of the journal"
+        );
     }
     engine::journal_was_read(engine, &log);
     if log.is_lost {
@@ -151,8 +153,8 @@ fn found_slots<D: Disk>(engine: EngineKind, found: RecoveredSlots<D>, took: Took
 }
 
 /// Logged for a voter that came back without its journal, and so without its votes.
-const LOST_VOTER: &str = "what this member promised is lost with its disk: it follows and does not \
-                          vote. To bring its vote back, remove it from the ensemble by reconfig, \
+const LOST_VOTER: &str = "this member lost its promises with its disk: it follows but does not \
+                          vote. To restore its vote, remove it from the ensemble with reconfig, \
                           and add it again under a new id";
 
 /// Makes the journal on what the recovery has found.
@@ -208,22 +210,25 @@ fn report(tree: &Tree, restored: &Restored, took: &Took) {
     let Restored { snapshot, replayed, skipped_snapshots, findings, .. } = restored;
     for (snapshot, error) in skipped_snapshots {
         let path = snapshot.path.display();
-        tracing::warn!(%path, %error, "a snapshot is bad; an older one and the log were used");
+        tracing::warn!(
+            %path, %error, "a snapshot is damaged; recovered from an older one and the log"
+        );
     }
     for finding in findings {
         match finding {
             Finding::TornTail { path, offset, .. } => tracing::warn!(
                 path = %path.display(), offset,
-                "cut off the end of a log: a crash tore it before it was acknowledged"
+                "truncated the end of a log: a crash tore the write before it was acknowledged"
             ),
             Finding::Unbegun(path) => tracing::info!(
                 path = %path.display(), "removed a log file that a crash left without a header"
             ),
             Finding::TornMiddle { path, offset } => tracing::info!(
-                path = %path.display(), offset, "a log ends in a torn record; the next goes on"
+                path = %path.display(), offset,
+                "a log ends in a torn record; continuing with the next log"
             ),
             Finding::OutOfOrder { after, zxid } => {
-                tracing::warn!(%after, %zxid, "the log goes back in one place");
+                tracing::warn!(%after, %zxid, "zxids in the log are out of order");
             }
             Finding::Gap { after, next } => {
                 tracing::warn!(%after, %next, "transactions are missing from the log");

@@ -35,15 +35,15 @@ use wire::{OpCode, Txn, TxnHeader, TxnRecord};
 pub enum RestoreError {
     /// The ensemble has a part of the snapshot. The same snapshot again brings the rest.
     #[error(
-        "the restore is not complete: {0}. Post the same snapshot again, to this or another \
-         member: it goes on where this one has ended"
+        "the restore is incomplete: {0}. Post the same snapshot again, to this or another member, \
+         to resume it"
     )]
     Incomplete(String),
     /// A second tree does not fit into the memory.
     #[error(
-        "the snapshot takes about {needed} MiB of memory, which is more than half of the \
-         {available} MiB that are free: post it to another member, or use `quorate restore FILE \
-         --server HOSTS --path /` on another machine"
+        "the snapshot needs about {needed} MiB of memory, more than half of the {available} MiB \
+         that are free: post it to another member, or use `quorate restore FILE --server HOSTS \
+         --path /` on another machine"
     )]
     Memory {
         /// What the tree would take, in MiB.
@@ -52,7 +52,7 @@ pub enum RestoreError {
         available: u64,
     },
     /// The last one has not ended.
-    #[error("this server restores another snapshot at present")]
+    #[error("this server is already restoring another snapshot")]
     Busy,
     /// What came is no whole snapshot, or an empty one.
     #[error("the snapshot is refused: {0}")]
@@ -109,9 +109,9 @@ fn replace(service: &Arc<Service>, tree: Tree) -> Result<Zxid, RestoreError> {
 fn bring(service: &Arc<Service>, tree: &Tree, remote: Remote<'_>) -> Result<Zxid, RestoreError> {
     // The permission was checked before; these names are for the audit log.
     let (address, ids) = (remote.address, remote.identities(service).unwrap_or_default());
-    tracing::warn!(nodes = tree.node_count(), %address, "an operator restores a snapshot");
+    tracing::warn!(nodes = tree.node_count(), %address, "an operator is restoring a snapshot");
     let requests = ensemble::restore(service, tree, &Operator { address, ids })?;
-    tracing::info!(requests, "the ensemble has the nodes of the snapshot");
+    tracing::info!(requests, "the snapshot's nodes were restored to the ensemble");
     Ok(service.hub.tree().last_zxid())
 }
 
@@ -134,7 +134,7 @@ pub(crate) fn forget(data_dir: &Path) {
         if path.exists()
             && let Err(error) = fs::remove_dir_all(&path)
         {
-            tracing::warn!(path = %path.display(), %error, "what a crash has left here stays");
+            tracing::warn!(path = %path.display(), %error, "cannot remove files left by a crash");
         }
     }
 }
@@ -165,7 +165,9 @@ impl Folder {
 impl Drop for Folder {
     fn drop(&mut self) {
         if let Err(error) = fs::remove_dir_all(&self.0) {
-            tracing::warn!(path = %self.0.display(), %error, "a folder for one snapshot stays");
+            tracing::warn!(
+                path = %self.0.display(), %error, "cannot remove a temporary snapshot directory"
+            );
         }
     }
 }
@@ -200,7 +202,7 @@ fn read(settings: &Settings, folder: &Folder, file: &Path) -> Result<Tree, Resto
         Ok(found) => {
             let skipped = found.restored.skipped_snapshots.first();
             let reason = skipped.map(|(_, error)| error.to_string());
-            Err(bad(file, reason.unwrap_or_else(|| "its end is missing".to_owned())))
+            Err(bad(file, reason.unwrap_or_else(|| "the snapshot is truncated".to_owned())))
         }
         Err(error) => Err(bad(file, error.to_string())),
     }

@@ -160,7 +160,7 @@ impl Server {
         let Server { service, runtimes, workers, relief, journalist, purge, oracle, locks, .. } =
             self;
         drop(oracle);
-        tracing::info!("stopping: no more connections or requests are taken");
+        tracing::info!("stopping: no longer accepting connections or requests");
         service.stopping.store(true, Ordering::SeqCst);
         // Connections that wait to be accepted are refused at once, and not when the process has
         // ended.
@@ -295,7 +295,7 @@ fn listen(listen: &mut Listen) -> Result<(Port, SocketAddr), StartError> {
     let what = match listen.speaks {
         Speaks::Plain => "",
         Speaks::Tls => " for TLS",
-        Speaks::Both => " for plain text and TLS",
+        Speaks::Both => " for plaintext and TLS",
     };
     tracing::info!("binding to port {}{what}", listener::shown(address));
     listen.port = address.port();
@@ -450,8 +450,8 @@ where
         .transpose()
 }
 
-const UNSYNCED_NAMES: &str = "this file system cannot sync directories: a power failure may take new \
-                              files with it, acknowledged writes included";
+const UNSYNCED_NAMES: &str = "this file system cannot sync directories: a power failure may lose \
+                              new files, including acknowledged writes";
 /// How long a stop waits for clients to take their answers.
 const DRAIN_MAX: Duration = Duration::from_secs(2);
 /// How long a stop waits until another member leads.

@@ -240,12 +240,13 @@ impl Service {
         (listen.address, listen.port) = (host, address.port);
         match listener::bind(&listen) {
             Ok(listener) => {
-                tracing::info!(%address, "clients are served at another address from now on");
+                tracing::info!(%address, "now accepting clients at a new address");
                 port.move_to(listener);
             }
             Err(error) => tracing::error!(
                 %address, %error,
-                "clients cannot be served at the new address, and are at the old one: restart"
+                "cannot serve clients at the new address, still using the old one: restart the \
+                 server"
             ),
         }
     }

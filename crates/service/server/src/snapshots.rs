@@ -52,7 +52,7 @@ impl Snapshots {
         if let Err(error) = spawned {
             count_failure(service);
             let zxid = service.hub.tree().last_zxid();
-            let reason = format!("no thread for it: {error}");
+            let reason = format!("cannot start a thread: {error}");
             service.inbox.snapshot_ended(Input::SnapshotFailed { zxid, reason });
         }
     }
@@ -74,7 +74,7 @@ impl Snapshots {
             match service.look(|driver| driver.member.checkpoint(now)) {
                 Began::Yes => return self.run(service),
                 Began::Unsettled => {
-                    return Err("this server has no place in its ensemble".to_owned());
+                    return Err("this server has not joined its ensemble".to_owned());
                 }
                 Began::Busy => {
                     let ended = lock(&self.ended);

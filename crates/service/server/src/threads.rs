@@ -120,7 +120,7 @@ async fn take_in_dealt(service: Arc<Service>, mut dealt: UnboundedReceiver<Dealt
         match TcpStream::from_std(stream) {
             Ok(stream) => take_in(&service, seat, stream, remote, speaks),
             Err(error) => {
-                tracing::warn!(%remote, %error, "a connection could not be taken in");
+                tracing::warn!(%remote, %error, "cannot set up an accepted connection");
                 service.limits.leave(remote.ip());
             }
         }

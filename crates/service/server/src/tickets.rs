@@ -18,7 +18,7 @@ pub(crate) fn open(settings: &mut Settings) -> Result<(), StartError> {
     let realm = realm.or_else(kerberos::default_realm).unwrap_or_default();
     let names = kerberos::Names::new(rules, &realm, *removes_host, *removes_realm);
     let names = names.map_err(|kerberos::BadRules(rest)| {
-        StartError::Kerberos(format!("security.auth_to_local cannot be read from here on: {rest}"))
+        StartError::Kerberos(format!("cannot parse security.auth_to_local from here on: {rest}"))
     })?;
     let keytab = keytab.as_ref().map(|path| Place::At(path.display().to_string()));
     let tickets = accept(Guests::Users(names), &keytab.unwrap_or(Place::System), None)?;
@@ -60,7 +60,7 @@ pub(crate) fn own(
     let (principal, realm) = (others.to_owned(), realm.map(str::to_owned));
     let target = Target { principal, is_canonical: false, realm };
     let report = Box::new(|why: &str| {
-        tracing::warn!(why, "the ticket of this server cannot be renewed: log in again by kinit");
+        tracing::warn!(why, "cannot renew this server's Kerberos ticket: run kinit again");
     });
     let holder = Holder::new(krb5.clone(), target, kinit, report).map_err(StartError::Kerberos)?;
     Ok(Arc::new(holder))

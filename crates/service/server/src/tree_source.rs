@@ -28,7 +28,7 @@ impl Source for TreeSource {
     fn next_chunk(&mut self, size_max: usize) -> Result<Option<Bytes>, String> {
         let chunk = self.sender.next_chunk(&self.hub.tree(), size_max);
         if chunk.is_none() && !self.sender.is_complete() {
-            return Err("the tree was replaced while it was sent".to_owned());
+            return Err("the tree was replaced while it was being sent".to_owned());
         }
         Ok(chunk)
     }
@@ -75,6 +75,6 @@ mod tests {
         while let Ok(Some(_)) = result {
             result = source.next_chunk(1);
         }
-        assert_eq!(result.unwrap_err(), "the tree was replaced while it was sent");
+        assert_eq!(result.unwrap_err(), "the tree was replaced while it was being sent");
     }
 }

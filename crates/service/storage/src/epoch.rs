@@ -35,8 +35,8 @@ pub fn load_epochs<D: Disk>(disk: &D, dir: &Path, last: Zxid) -> Result<Epochs, 
     if of_last > current {
         // No leader sends anything before it has the promise.
         if of_last > accepted {
-            let what = "less than the last transaction's epoch: the file or the log is not this \
-                        member's; move version-2 aside and let the member synchronize";
+            let what = "less than the last transaction's epoch: the file or the log belongs to \
+                        another member; move version-2 aside and let the member synchronize";
             return Err(Error::BadFile { path: accepted_path, what });
         }
         // ZooKeeper, which goes by this one, may have got further than the log says.
@@ -79,10 +79,10 @@ pub fn read_myid<D: Disk>(disk: &D, data: &Path) -> Result<u64, Error> {
     let path = data.join("myid");
     let text = read_text(disk, &path)?;
     let what = match text {
-        None => "missing: put this server's number of server.N into it",
+        None => "missing: write this server's id (the N of server.N) into it",
         Some(text) => match text.trim().parse() {
             Ok(id) => return Ok(id),
-            Err(_) => "must hold nothing but this server's number of server.N",
+            Err(_) => "must contain only this server's id (the N of server.N)",
         },
     };
     Err(Error::BadFile { path, what })
@@ -97,7 +97,7 @@ pub fn read_number<D: Disk>(disk: &D, path: &Path) -> Result<Option<i64>, Error>
     match text.lines().next().unwrap_or_default().parse() {
         Ok(number) => Ok(Some(number)),
         Err(_) => {
-            let what = "must hold a decimal number in its first line, without blanks";
+            let what = "must contain a decimal number in its first line, without spaces";
             Err(Error::BadFile { path: path.to_owned(), what })
         }
     }

@@ -17,7 +17,7 @@ pub enum Error {
         source: io::Error,
     },
     /// No further file can be opened, and nothing was done: it may be tried again.
-    #[error("{}: {source}: close connections, or raise the limit of open files", path.display())]
+    #[error("{}: {source}: close connections, or raise the open file limit", path.display())]
     NoFiles {
         /// The file or directory.
         path: PathBuf,
@@ -25,7 +25,7 @@ pub enum Error {
         source: io::Error,
     },
     /// An earlier write or sync of this log failed, so that nothing after it may be claimed.
-    #[error("the log failed before; restart the server to recover from the disk")]
+    #[error("an earlier log write failed; restart the server to recover from disk")]
     Poisoned,
     /// A file holds damage that no crash of a writer can explain.
     #[error(
@@ -61,8 +61,8 @@ pub enum Error {
     },
     /// Transactions are missing between two records, or between the snapshot and the first record.
     #[error(
-        "{}: transactions {after} and {next} follow each other, those between them are missing: \
-         restore the missing log file", path.display()
+        "{}: the transactions between {after} and {next} are missing: restore the missing log file",
+        path.display()
     )]
     Gap {
         /// The file that holds the later record.
@@ -92,9 +92,10 @@ pub enum Error {
     LogsAmongSnapshots(PathBuf),
     /// Snapshots of a member whose directory of logs is gone.
     #[error(
-        "{}: missing, although there are snapshots: what was acknowledged after the last of them \
-         is lost, and this member must not vote: correct dataLogDir, or move version-2 of dataDir \
-         aside and let the member synchronize", .0.display()
+        "{}: missing, although snapshots exist: writes acknowledged after the last snapshot are \
+         lost, and this member must not vote: correct dataLogDir, or move version-2 of dataDir \
+         aside and let the member synchronize",
+        .0.display()
     )]
     LostLogs(PathBuf),
     /// Logs but no snapshot: the snapshot was lost.
@@ -122,7 +123,7 @@ pub enum Error {
         zxid: Zxid,
     },
     /// A snapshot that was taken while transactions were applied that are not wanted.
-    #[error("{}: holds some of what comes after {at}", path.display())]
+    #[error("{}: contains changes made after {at}", path.display())]
     TooLate {
         /// The file.
         path: PathBuf,
@@ -130,7 +131,7 @@ pub enum Error {
         at: Zxid,
     },
     /// A snapshot was being written of a tree that another one has replaced.
-    #[error("{}: given up, for its tree has been replaced", path.display())]
+    #[error("{}: abandoned because its tree was replaced", path.display())]
     Superseded {
         /// The file that was not finished.
         path: PathBuf,
@@ -167,7 +168,7 @@ pub enum Damage {
     #[error("bad magic number")]
     Magic,
     /// The file ends before its header does.
-    #[error("the header is cut short")]
+    #[error("the header is truncated")]
     Header,
     /// A record whose checksum does not match, or a seal of a snapshot.
     #[error("checksum mismatch")]
@@ -185,7 +186,7 @@ pub enum Damage {
     #[error("malformed record")]
     Malformed,
     /// A record that is good by itself, but does not follow the one before it.
-    #[error("a record that belongs elsewhere")]
+    #[error("a misplaced record")]
     Chain,
     /// A compressed stream that cannot be decompressed.
     #[error("bad compressed data")]

@@ -87,10 +87,10 @@ fn mark(dirs: &Dirs) -> PathBuf {
 pub const INITIALIZE: &str = "initialize";
 const MARK: &str = "quorate.database";
 const LOST: &str = "quorate.lost";
-const LOST_TEXT: &str = "The database here was lost. This member does not vote before it has \
-                         synchronized; then this file goes by itself.\n";
-const MARK_TEXT: &str = "There has been a database here. If version-2 is missing or empty, this \
-                         member does not vote before it has synchronized.\n";
+const LOST_TEXT: &str = "The database in this directory was lost. This member does not vote until \
+                         it has synchronized; this file is then removed automatically.\n";
+const MARK_TEXT: &str = "This directory has held a database. If version-2 is missing or empty, \
+                         this member does not vote until it has synchronized.\n";
 
 #[cfg(test)]
 mod tests {

@@ -18,7 +18,7 @@ use wire::{Acl, Id, NodeRecord, OPEN_ACL_ID};
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RestoreError {
     /// A node came before its parent, or without it.
-    #[error("the parent of node \"{0}\" is not in the snapshot before it")]
+    #[error("the parent of node \"{0}\" does not precede it in the snapshot")]
     MissingParent(String),
     /// A node came twice.
     #[error("node \"{0}\" is in the snapshot twice")]

@@ -80,10 +80,11 @@ impl Guard {
     pub(crate) fn response(&self, refusal: Refusal) -> Response {
         let setting = self.access.hosts_setting;
         let forbidden = |what| {
-            (StatusCode::FORBIDDEN, format!("{what}; {setting} allows a name\n")).into_response()
+            (StatusCode::FORBIDDEN, format!("{what}; to allow a name, add it to {setting}\n"))
+                .into_response()
         };
         match refusal {
-            Refusal::ForeignPage => forbidden("a web page of another site may not use this port"),
+            Refusal::ForeignPage => forbidden("cross-origin requests to this port are not allowed"),
             Refusal::UnknownHost => forbidden("the Host header does not name this machine"),
             Refusal::NoToken => {
                 let text = "a valid token is required: send `Authorization: Bearer TOKEN`\n";

@@ -55,7 +55,7 @@ pub(crate) async fn begin(
     seat: &Seat,
 ) -> Option<(Box<dyn Stream>, bool)> {
     if let Err(error) = socket.set_nodelay(true) {
-        tracing::debug!(%error, "an HTTP connection keeps its delay");
+        tracing::debug!(%error, "cannot set TCP_NODELAY on an HTTP connection");
     }
     let begins = async {
         let server = match speaks {
@@ -77,7 +77,9 @@ pub(crate) async fn begin(
     match timeout(idle_max, begins).await {
         Ok(Ok(stream)) => Some(stream),
         Ok(Err(error)) => {
-            tracing::debug!(address = %peer.address, %error, "no HTTP connection was made");
+            tracing::debug!(
+                address = %peer.address, %error, "an HTTP connection could not be established"
+            );
             None
         }
         Err(_) => None,
@@ -142,7 +144,11 @@ pub(crate) async fn serve(
             tracing::debug!(address = %peer.address, %error, "an HTTP connection ended")
         }
         Some(Ok(())) => {}
-        None => tracing::debug!(address = %peer.address, "a silent HTTP connection made room"),
+        None => {
+            tracing::debug!(
+                address = %peer.address, "closed an idle HTTP connection to free a slot"
+            )
+        }
     }
 }
 

@@ -54,7 +54,7 @@ impl Port {
         match (&self.speaks, &self.access.tokens) {
             (Speaks::Tls(server), _) if server.needs_client_certificate() => None,
             (Speaks::Tls(_), Some(_)) => None,
-            (Speaks::Plain | Speaks::Both(_), Some(_)) => Some("and takes tokens without TLS"),
+            (Speaks::Plain | Speaks::Both(_), Some(_)) => Some("and accepts tokens without TLS"),
             (_, None) => Some("without authentication"),
         }
     }
@@ -72,7 +72,7 @@ pub struct OpenError {
 
 fn advice(error: &io::Error) -> &'static str {
     if error.kind() == io::ErrorKind::AddrInUse {
-        "; another process has the port"
+        "; another process is using the port"
     } else if error.kind() == io::ErrorKind::AddrNotAvailable {
         "; this machine has no such address"
     } else {
@@ -155,7 +155,7 @@ async fn accept(
             }
             Err(error) => {
                 // Usually the process has no more file descriptors.
-                tracing::warn!(port = port.name, %error, "no connection could be accepted");
+                tracing::warn!(port = port.name, %error, "cannot accept a connection");
                 tokio::time::sleep(ACCEPT_PAUSE).await;
             }
         }

@@ -84,7 +84,7 @@ fn requests_are_answered_until_the_stop() {
     assert!(ask(address, GET).contains("127.0.0.1:"));
     let taken = web.open(port(address.port(), 1), routes()).unwrap_err().to_string();
     assert!(
-        taken.contains("test port") && taken.ends_with("another process has the port"),
+        taken.contains("test port") && taken.ends_with("another process is using the port"),
         "{taken}"
     );
     let silent = TcpStream::connect(address).unwrap();

@@ -71,7 +71,8 @@ impl State {
 
 /// The tokens of a file that must have some.
 pub(crate) fn at_least_one(path: &Path) -> Result<Vec<String>, TokenError> {
-    let none = || TokenError { path: path.to_owned(), cause: io::Error::other("it has no token") };
+    let none =
+        || TokenError { path: path.to_owned(), cause: io::Error::other("it contains no token") };
     Some(read(path)?).filter(|tokens| !tokens.is_empty()).ok_or_else(none)
 }
 
@@ -87,9 +88,9 @@ fn read(path: &Path) -> Result<Vec<String>, TokenError> {
         let token = |(line, number): (&str, u32)| match line.bytes().all(|it| it.is_ascii_graphic())
         {
             true => Ok(line.to_owned()),
-            false => {
-                Err(io::Error::other(format!("line {number}: a token is ASCII without spaces")))
-            }
+            false => Err(io::Error::other(format!(
+                "line {number}: a token must be ASCII without spaces"
+            ))),
         };
         lines.map(token).collect()
     };
@@ -127,6 +128,6 @@ mod tests {
             tokens.state.lock().unwrap().reload(&path);
             assert_eq!(["old", "new"].map(|token| tokens.accepts(token)), expected, "{text:?}");
         }
-        assert!(Tokens::open(&path).unwrap_err().to_string().ends_with("it has no token"));
+        assert!(Tokens::open(&path).unwrap_err().to_string().ends_with("it contains no token"));
     }
 }

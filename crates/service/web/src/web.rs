@@ -125,7 +125,7 @@ async fn run(stopping: &watch::Sender<bool>) {
 pub async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
     match tokio::task::spawn_blocking(work).await {
         Ok(result) => result,
-        Err(error) => panic!("the work behind an HTTP request did not end: {error}"),
+        Err(error) => panic!("the task of an HTTP request did not finish: {error}"),
     }
 }
 

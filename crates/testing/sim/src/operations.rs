@@ -104,7 +104,7 @@ impl World {
             && let Some((_, text)) = host.member.take_notice()
         {
             self.reached.withdrawals += u64::from(text.contains("leaves the ring"));
-            self.reached.settings_changed += u64::from(text.contains("now in force"));
+            self.reached.settings_changed += u64::from(text.contains("now in effect"));
             let node = self.sites[member].node.0;
             self.show(|| format!("{node} {text}"));
         }

@@ -38,7 +38,8 @@ impl Access {
         let asks = |tls: &Options| tls.revocation_online != Online::Off;
         if properties.tls.as_ref().is_some_and(asks) {
             bail!(
-                "{}: no revocation is asked for here: leave out `ssl.ocsp`, and name a file with `ssl.crl`",
+                "{}: online revocation checks are not supported here: remove `ssl.ocsp`, and \
+                 specify a file with `ssl.crl`",
                 path.display()
             );
         }

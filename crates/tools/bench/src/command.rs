@@ -247,7 +247,7 @@ impl Start {
         }
         ensure!(
             command.is_none() || access.is_plain(),
-            "--client-configuration is for servers that run already"
+            "--client-configuration applies only to servers that are already running"
         );
         let parent = self.data_parent.clone().unwrap_or_else(std::env::temp_dir);
         command.map(|command| Target::start(label, command, &parent, &self.lines)).transpose()

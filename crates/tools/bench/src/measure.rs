@@ -30,7 +30,7 @@ pub fn measure(name: &str, load: &Load, target: &Target) -> Result<Outcome> {
     let gathered = run(name, load, target, &root);
     // One session for both steps could expire while the load runs.
     let mut preparation = Preparation::connect(target)?;
-    preparation.remove(&root).context("nodes of the measurement are left behind")?;
+    preparation.remove(&root).context("the benchmark's nodes could not be removed")?;
     preparation.close()?;
     gathered
 }
@@ -128,7 +128,7 @@ impl<'a> Gathering<'a> {
         }
         self.timing = timing(self.load, ns(self.origin.elapsed()));
         for start in &starters {
-            start.send(self.timing).context("a worker has ended early")?;
+            start.send(self.timing).context("a worker exited early")?;
         }
         self.listen(news, Some(self.timing.from))?;
         let before = self.sample()?;
@@ -162,7 +162,7 @@ impl<'a> Gathering<'a> {
                 }
                 Ok(News::Failed(error)) => return Err(error),
                 Err(RecvTimeoutError::Timeout) => return Ok(()),
-                Err(RecvTimeoutError::Disconnected) => anyhow::bail!("a worker has ended early"),
+                Err(RecvTimeoutError::Disconnected) => anyhow::bail!("a worker exited early"),
             }
         }
         Ok(())
@@ -183,7 +183,9 @@ impl<'a> Gathering<'a> {
         let servers = self.target.pids.iter().map(|pid| process::usage(*pid));
         Ok(Sample {
             client_cpu: process::own_cpu(),
-            servers: servers.collect::<Result<_>>().context("the server's costs")?,
+            servers: servers
+                .collect::<Result<_>>()
+                .context("cannot read the server's resource usage")?,
         })
     }
 

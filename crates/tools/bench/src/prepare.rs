@@ -49,9 +49,9 @@ impl Preparation {
         };
         let mut this = Preparation { stream, out: Vec::new(), unanswered: 0 };
         this.stream.write_all(&handshake(SESSION_TIMEOUT_MS))?;
-        let answer = this.frame().with_context(|| format!("{host} does not answer"))?;
+        let answer = this.frame().with_context(|| format!("{host} does not respond"))?;
         let answer = ConnectResponse::decode(&mut Reader::new(&answer))?;
-        ensure!(answer.timeout_ms > 0, "{host} refuses a session");
+        ensure!(answer.timeout_ms > 0, "{host} refused a session");
         if let Some(client) = target.access.begin_login(&target.name(0))? {
             this.log_in(client)?;
         }
@@ -174,7 +174,10 @@ impl Preparation {
             let frame = self.frame()?;
             let err = Reader::new(frame.get(12..16).context("a reply has a header")?).int()?;
             if err != 0 && tolerated.iter().all(|code| code.number() != err) {
-                bail!("the server answers {} while nodes are prepared", error_name(err));
+                bail!(
+                    "the server returned {} while the nodes were being prepared",
+                    error_name(err)
+                );
             }
         }
         Ok(())

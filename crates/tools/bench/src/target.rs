@@ -116,10 +116,10 @@ impl Target {
         while !serves(self.hosts[0]) {
             let log = || fs::read_to_string(started.directory.path().join("log"));
             if let Some(status) = started.child.try_wait()? {
-                bail!("it ended at its start ({status}): {}", tail(&log()?));
+                bail!("it exited during startup ({status}): {}", tail(&log()?));
             }
             if Instant::now() > deadline {
-                bail!("it does not serve after {START_TIME_MAX:?}: {}", tail(&log()?));
+                bail!("it is not serving after {START_TIME_MAX:?}: {}", tail(&log()?));
             }
             thread::sleep(POLL_INTERVAL);
         }

@@ -36,7 +36,8 @@ impl Access {
                 // The line may be a password: it is not repeated.
                 ensure!(
                     !scheme.contains(':'),
-                    "{}: line {number}: expected a scheme and credentials, as `digest user:password`",
+                    "{}: line {number}: expected a scheme and credentials, such as `digest \
+                     user:password`",
                     path.display()
                 );
                 Ok((scheme.to_owned(), credentials.trim().to_owned()))

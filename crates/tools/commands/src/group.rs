@@ -26,8 +26,10 @@ enum Command {
 
 /// Show the ring of a running member: who is in it, how quick it is, and what was lost.
 #[derive(Debug, Args)]
-#[command(after_help = "\
-Exit codes: 0 if more than half of the members are in the ring, 2 if not, 1 if there is no answer.")]
+#[command(
+    after_help = "Exit codes: 0 if more than half of the members are in the ring, 2 if not, 1 if \
+                  there is no response."
+)]
 struct Ask {
     /// The folder that the member was given
     folder: PathBuf,
@@ -51,8 +53,9 @@ pub fn run(arguments: &Arguments) -> ExitCode {
 
 impl Ask {
     fn run(&self) -> Result<ExitCode> {
-        let status = Status::ask(&self.folder)
-            .with_context(|| format!("{}: no member answers there", self.folder.display()))?;
+        let status = Status::ask(&self.folder).with_context(|| {
+            format!("{}: no member responds at this address", self.folder.display())
+        })?;
         if self.json {
             println!("{}", serde_json::to_string_pretty(&status)?);
         } else {

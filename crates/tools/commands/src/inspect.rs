@@ -36,7 +36,7 @@ use std::process::ExitCode;
 
 /// Read transaction logs and snapshots: print, verify, summarise, compare, repair.
 #[derive(Debug, Args)]
-#[command(after_help = "Exit codes: 0 all is well, 1 damage, differences or failure, 2 usage")]
+#[command(after_help = "Exit codes: 0 no problems, 1 damage, differences or failure, 2 usage")]
 pub struct Arguments {
     #[command(subcommand)]
     command: Command,

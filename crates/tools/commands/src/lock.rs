@@ -40,8 +40,8 @@ pub struct Lock {
 /// Keep a command running on one of many machines.
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Run it on each machine. One of them leads and runs the command; when that ends, or the machine is
-gone, the next one takes over. The token of the leadership is in QUORATE_TOKEN.")]
+Run it on each machine. One becomes the leader and runs the command; when the command exits or the
+machine fails, the next one takes over. The leader's fencing token is in QUORATE_TOKEN.")]
 pub struct Elect {
     #[command(flatten)]
     line: Line,
@@ -105,7 +105,7 @@ impl Work {
         let longest = session_timeout / 3;
         if wanted > longest {
             eprintln!(
-                "quorate: warning: --grace is cut to {longest:.1?}, a third of the session \
+                "quorate: warning: --grace is reduced to {longest:.1?}, a third of the session \
                  timeout: raise --timeout, or the servers' maxSessionTimeout"
             );
         }
@@ -122,12 +122,12 @@ fn node_path(text: &str) -> Result<String, &'static str> {
 const GRACE_DEFAULT: Duration = Duration::from_secs(5);
 
 const AFTER_HELP: &str = "\
-The command finds the lock's token in QUORATE_TOKEN: a number that is greater than that of everyone
-who held the lock before.
+The command gets the lock's fencing token in QUORATE_TOKEN: a number greater than that of every
+previous holder.
 
-Exit codes: that of the command, or 128 and the number of the signal that ended it; 124 if the lock
-was not free in time, 125 if it could not be taken or was lost, 126 if the command cannot be run,
-127 if there is none of this name.";
+Exit codes: that of the command, or 128 plus the number of the signal that ended it; 124 if the lock
+was not free in time, 125 if it could not be acquired or was lost, 126 if the command cannot be run,
+127 if the command was not found.";
 
 /// The lock was not free in time.
 const BUSY: u8 = 124;

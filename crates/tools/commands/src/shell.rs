@@ -36,17 +36,17 @@ pub struct Arguments {
 }
 
 const AFTER_HELP: &str = "\
-Options have one dash, as zkCli's:
+Options have one dash, as in zkCli:
   -server HOSTS              host:port,.../chroot [default: localhost:2181]
-  -timeout MS                session time-out, and longest wait for an answer [default: 30000]
-  -r                         take servers that have lost their quorum, for reads
-  -linearizable              reads show all that was acknowledged before; Quorate's servers only
+  -timeout MS                session timeout, and longest wait for a response [default: 30000]
+  -r                         allow read-only servers that have lost their quorum
+  -linearizable              reads see all acknowledged writes; Quorate servers only
   -waitforconnection         wait for a session before the first command
-  -client-configuration FILE properties of ZooKeeper's client, for TLS and logins:
+  -client-configuration FILE ZooKeeper client properties, for TLS and SASL:
                              zookeeper.client.secure=true, zookeeper.ssl.trustStore.location=...,
                              java.security.auth.login.config=...
 
-Flags of Java in CLIENT_JVMFLAGS count as well, as for zkCli.
+Java flags in CLIENT_JVMFLAGS also apply, as in zkCli.
 
 `quorate shell help` lists the commands. Exit codes: 0, 1 failure, 2 bad options, 127 unknown command";
 

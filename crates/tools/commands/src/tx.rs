@@ -34,7 +34,7 @@ impl Tx {
 }
 
 const AFTER_HELP: &str = "\
-FILE has a line for each database: its name, which is the same for all programs, and its URL.
+FILE has one line per database: its name, which must be the same in all programs, and its URL.
 
   bank  postgres://app:password@db1/bank
   shop  mysql://app:password@db2/shop

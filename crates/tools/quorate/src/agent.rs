@@ -26,10 +26,10 @@ pub(crate) struct Arguments {
 }
 
 const AFTER_HELP: &str = "\
-Agents of one data centre find each other if each knows some others: `--join HOST`. They hear each
-other at port 8301, by UDP and TCP. Data centres find each other by `--wan-join HOST`, at port 8302.
+Agents in a datacenter discover each other once each knows some others: `--join HOST`. They gossip
+on port 8301, over UDP and TCP. Datacenters connect with `--wan-join HOST`, on port 8302.
 
-Exit codes: 0 it has left in peace, 1 failure, 2 bad arguments";
+Exit codes: 0 left gracefully, 1 failure, 2 bad arguments";
 
 #[derive(Debug, Subcommand)]
 enum Command {
@@ -129,7 +129,7 @@ pub(crate) fn run(arguments: Arguments) -> ExitCode {
                 println!("{key}");
                 ExitCode::SUCCESS
             }
-            Err(error) => fail(FAILURE, &format!("no random numbers: {error}")),
+            Err(error) => fail(FAILURE, &format!("cannot get random numbers: {error}")),
         },
     }
 }
@@ -173,7 +173,7 @@ fn live(options: Options, has_log_file: bool) -> Result<ExitCode, String> {
     tracing::info!(http = ?agent.http, dns = ?agent.dns, "ready");
     match signals.wait_beside(agent.is_dismissed()) {
         Ok(signal) => tracing::info!(signal, "leaving"),
-        Err(()) => tracing::info!("leaving, as a client wants"),
+        Err(()) => tracing::info!("leaving at a client's request"),
     }
     signals.exit_at_next();
     runtime.block_on(agent.leave());

@@ -38,9 +38,9 @@ Environment, with the defaults:
   ZOO_TICK_TIME=2000  ZOO_INIT_LIMIT=5  ZOO_SYNC_LIMIT=2  ZOO_MAX_CLIENT_CNXNS=60
   ZOO_AUTOPURGE_PURGEINTERVAL=0  ZOO_AUTOPURGE_SNAPRETAINCOUNT=3
   ZOO_STANDALONE_ENABLED=true  ZOO_ADMINSERVER_ENABLED=true
-  ZOO_4LW_COMMANDS_WHITELIST, ZOO_CFG_EXTRA (lines of zoo.cfg, separated by blanks), JVMFLAGS
+  ZOO_4LW_COMMANDS_WHITELIST, ZOO_CFG_EXTRA (lines of zoo.cfg, separated by spaces), JVMFLAGS
 
-They count only as long as $ZOO_CONF_DIR/zoo.cfg and $ZOO_DATA_DIR/myid do not exist.";
+They apply only while $ZOO_CONF_DIR/zoo.cfg and $ZOO_DATA_DIR/myid do not exist.";
 
 /// Runs the command. The process becomes another one, unless that fails.
 pub(crate) fn run(arguments: &Arguments) -> ExitCode {
@@ -211,7 +211,8 @@ fn give(path: &Path, user: User) -> io::Result<()> {
 }
 
 fn own_path() -> Result<PathBuf, String> {
-    std::env::current_exe().map_err(|error| format!("this program's path is unknown: {error}"))
+    std::env::current_exe()
+        .map_err(|error| format!("cannot determine this program's path: {error}"))
 }
 
 const DATA_DIR: &str = "/data";

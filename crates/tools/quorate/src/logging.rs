@@ -103,7 +103,7 @@ where
 /// Has the log files opened anew, because they were renamed.
 pub(crate) fn reopen_files() {
     file::reopen_all();
-    tracing::info!("log files are opened anew");
+    tracing::info!("reopened the log files");
 }
 
 /// The queues for all lines of this process.
@@ -144,7 +144,9 @@ fn filter(level: Option<&str>) -> Result<EnvFilter, String> {
         (None, None) => ("default", "info"),
     };
     let filter = EnvFilter::try_new(level).map_err(|error| {
-        format!("{source}: {level:?} is no log level: {error}; use error, warn, info, debug, trace")
+        format!(
+            "{source}: {level:?} is not a log level: {error}; use error, warn, info, debug, trace"
+        )
     })?;
     let directive = |text: &str| text.parse().expect("it is a directive");
     // The message that lines were lost is logged whatever the filter lets through, and so is the

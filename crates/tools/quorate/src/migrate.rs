@@ -37,15 +37,16 @@ fn engines() -> impl TypedValueParser<Value = EngineKind> {
 }
 
 const AFTER_HELP: &str = "\
-If lines of --check differ, take the data of the member that is furthest: by epoch, then zxid, of
-engine=zab; by term, then index, of engine=raft. Copy its dataDir to the others (and what is in its
-dataLogDir/version-2 into version-2 of the copy), and move with --from-data there. Of engine=paxos no
-member has everything for certain: start the ensemble again, and stop it when nobody writes.
+If --check prints different lines, use the data of the most advanced member: by epoch, then zxid,
+for engine=zab; by term, then index, for engine=raft. Copy its dataDir to the others (and the files
+in its dataLogDir/version-2 into version-2 of the copy), and migrate there with --from-data. With
+engine=paxos no member is certain to have everything: start the ensemble again, and stop it when no
+client is writing.
 
-The old data is set aside as version-2.moved-N, where no server looks.
+The old data is set aside as version-2.moved-N, which servers ignore.
 
-Exit codes: 0 done, 1 failure (no data, corrupt data, another's data), 2 bad arguments or
-configuration, 3 the server runs, or its data directory cannot be used";
+Exit codes: 0 done, 1 failure (no data, corrupt data, another member's data), 2 bad arguments or
+configuration, 3 the server is running, or its data directory cannot be used";
 
 /// Runs the command; results go to stdout, errors to stderr.
 pub(crate) fn run(arguments: &Arguments) -> ExitCode {
@@ -75,7 +76,9 @@ fn perform(arguments: &Arguments, config: Config) -> Result<(), MigrationError> 
     let Moved { standing, set_aside } = stopped.migrate(to, arguments.from_data.as_deref())?;
     match standing {
         Some(standing) => println!("{standing}"),
-        None => println!("an earlier call had moved the data; it is complete now"),
+        None => {
+            println!("an earlier run had already moved the data; the migration is now complete")
+        }
     }
     println!("moved to engine={to}: set that in {}", arguments.file.display());
     for place in set_aside {

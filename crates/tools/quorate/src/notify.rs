@@ -11,7 +11,7 @@ use std::os::unix::net::{SocketAddr, UnixDatagram};
 pub(crate) fn tell(step: &str) {
     let Some(socket) = std::env::var_os(VARIABLE).filter(|name| !name.is_empty()) else { return };
     if let Err(error) = send(&socket, step) {
-        tracing::debug!(%error, "{VARIABLE} cannot be told {step}");
+        tracing::debug!(%error, "cannot send {step} to {VARIABLE}");
     }
 }
 

@@ -45,11 +45,11 @@ fn perform(arguments: &Arguments) -> Result<Vec<PathBuf>, String> {
     let dirs = match arguments.folders.as_slice() {
         [both] => Dirs::single(both),
         [log, data, ..] => Dirs { data: data.clone(), log: log.clone() },
-        [] => of_config(arguments.config.as_deref().ok_or("no folder is named")?)?,
+        [] => of_config(arguments.config.as_deref().ok_or("no directory was given")?)?,
     };
     for dir in [dirs.snapshots(), dirs.logs()] {
         if !dir.is_dir() {
-            return Err(format!("{}: there is no such folder", dir.display()));
+            return Err(format!("{}: no such directory", dir.display()));
         }
     }
     let keep = usize::try_from(arguments.keep).unwrap_or(usize::MAX);

@@ -33,7 +33,7 @@ highest zxid. Empty the data directories of all others before they start again. 
 kept in version-2.moved-N. See \"Recover from a lost quorum\" in docs/operating/ensembles.md.
 
 Exit codes: 0 done, 1 failure or no confirmation, 2 bad arguments or configuration, 3 the server
-runs, or its data directory cannot be used";
+is running, or its data directory cannot be used";
 
 /// Runs the command; results go to stdout, errors to stderr.
 pub(crate) fn run(arguments: &Arguments) -> ExitCode {
@@ -74,7 +74,9 @@ fn describe(survivor: &Survivor) {
     println!("Writes after zxid {} will be lost, even if they were acknowledged.", standing.zxid);
     println!("The last writes before it will be kept, even if they were never acknowledged.");
     if survivor.is_incomplete() {
-        println!("This server was still catching up after a loss of its data: it may lack much.");
+        println!(
+            "This server was still catching up after losing its data: it may lack many writes."
+        );
     }
     println!("Other members that return with their old data are refused.");
     println!("If a quorum of them returns, it forms a second ensemble: keep them stopped.");

@@ -76,7 +76,7 @@ Environment:
                    the same, in the order in which a JVM reads them
   KAFKA_OPTS       the same, if the configuration file's name ends in .properties
 
-  Assignments in zookeeper-env.sh and java.env count too, beside zoo.cfg and in ZOOCFGDIR.
+  Assignments in zookeeper-env.sh and java.env, next to zoo.cfg or in ZOOCFGDIR, also apply.
 
 Exit codes: 0 stopped by a signal, or valid for --check, 1 failure (port in use, corrupt data),
 2 bad arguments or configuration, 3 data directory unusable";
@@ -146,7 +146,7 @@ fn serve(arguments: &Arguments, loaded: Loaded) -> ExitCode {
     let started = match signals.wait_beside(recover(config, options)) {
         Ok(signal) => {
             // The next start continues what this one has changed on the disk.
-            tracing::info!(signal, "told to stop before clients were served");
+            tracing::info!(signal, "received a stop signal during startup");
             logging::flush();
             std::process::exit(0);
         }
@@ -171,7 +171,7 @@ fn serve(arguments: &Arguments, loaded: Loaded) -> ExitCode {
     signals.exit_at_next();
     match end {
         Ok(signal) => {
-            tracing::info!(signal, "told to stop");
+            tracing::info!(signal, "received a stop signal");
             server.stop();
             site.stop();
             ExitCode::SUCCESS
@@ -200,7 +200,7 @@ async fn recover(config: Config, options: Options) -> Result<Recovered<StdDisk>,
         drop(done.send(Server::recover(config, options)));
     });
     spawned.map_err(StartError::System)?;
-    let panicked = |_| Err(StartError::System(std::io::Error::other("the start panicked")));
+    let panicked = |_| Err(StartError::System(std::io::Error::other("startup panicked")));
     server.await.unwrap_or_else(panicked)
 }
 
@@ -215,7 +215,7 @@ pub(crate) fn raise_file_limit() {
     let mut limit = getrlimit(Resource::Nofile);
     limit.current = limit.maximum;
     if let Err(error) = setrlimit(Resource::Nofile, limit) {
-        tracing::debug!(%error, "the limit of open files stays as it is");
+        tracing::debug!(%error, "cannot raise the open file limit");
     }
 }
 

@@ -69,12 +69,12 @@ impl Signals {
         let watcher = std::thread::Builder::new().name("signals".to_owned());
         let spawned = watcher.spawn(move || {
             let signal = self.wait();
-            tracing::warn!(signal, "exiting at once");
+            tracing::warn!(signal, "exiting immediately");
             logging::flush();
             std::process::exit(130);
         });
         if let Err(error) = spawned {
-            tracing::warn!(%error, "a second signal will not be heeded");
+            tracing::warn!(%error, "a second signal will be ignored");
         }
     }
 }

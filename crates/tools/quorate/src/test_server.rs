@@ -24,19 +24,19 @@ pub(crate) struct Arguments {
 }
 
 const AFTER_HELP: &str = "\
-The first line of the output has the address of each member. Each line of the input is a member, from
-0, and a command. The answer is `ok`, or `error: ` and the reason.
+The first output line lists the address of each member. Each input line is a member's index, from 0,
+and a command. The response is `ok`, or `error: ` and the reason.
 
   0 expire ID PASSWORD   end a session; both as numbers in hex
   0 cut                  cut all connections
   0 refuse yes|no        refuse new connections
-  0 hold yes|no          hold back all answers
+  0 hold yes|no          hold back all responses
   0 lose                 cut a connection when its next request is answered
-  0 delay SECONDS        make all answers late
+  0 delay SECONDS        delay all responses
   0 skip SECONDS         move the member's time forward
   0 stop, 0 start        stop it, and start it again on its data
 
-Its data and its processes are gone when its input ends.";
+When the input ends, the servers stop and their data is deleted.";
 
 enum Stage {
     Alone(Box<Server>),
@@ -54,7 +54,7 @@ pub(crate) fn run(arguments: &Arguments) -> ExitCode {
 }
 
 fn setting(text: &str) -> Result<(String, String), String> {
-    let (key, value) = text.split_once('=').ok_or("a setting is KEY=VALUE")?;
+    let (key, value) = text.split_once('=').ok_or("a setting must be KEY=VALUE")?;
     Ok((key.to_owned(), value.to_owned()))
 }
 
@@ -130,7 +130,7 @@ impl Stage {
 }
 
 fn number<T: FromStr>(text: &str) -> Result<T, String> {
-    text.parse().map_err(|_| format!("{text:?} is no number"))
+    text.parse().map_err(|_| format!("{text:?} is not a number"))
 }
 
 fn is_yes(text: &str) -> Result<bool, String> {
@@ -146,8 +146,9 @@ fn seconds(text: &str) -> Result<Duration, String> {
 }
 
 fn identity(id: &str, password: &str) -> Result<Identity, String> {
-    let session_id = u64::from_str_radix(id, 16).map_err(|_| format!("{id:?} is no session"))?;
-    let password = u128::from_str_radix(password, 16).map_err(|_| "that is no password")?;
+    let session_id =
+        u64::from_str_radix(id, 16).map_err(|_| format!("{id:?} is not a session id"))?;
+    let password = u128::from_str_radix(password, 16).map_err(|_| "invalid session password")?;
     Ok(Identity { session_id: session_id.cast_signed(), password: password.to_be_bytes() })
 }
 

@@ -167,7 +167,7 @@ impl Drive {
                 let slot = self.slots[branch].as_mut();
                 let told = slot.map(|slot| (slot.part().place.name, slot.trouble()));
                 let (database, failure) = told.unwrap_or_default();
-                let unknown = || Failure::Unclear("it does not say why".to_owned());
+                let unknown = || Failure::Unclear("no reason was given".to_owned());
                 Abort::Database { database, failure: failure.unwrap_or_else(unknown) }
             }
         }

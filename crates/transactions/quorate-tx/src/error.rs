@@ -11,7 +11,7 @@ pub enum Error {
     #[error("the ensemble: {0}")]
     Ensemble(#[from] quorate_client::Error),
     /// No session in time.
-    #[error("no session at the ensemble within {0:?}")]
+    #[error("no session with the ensemble within {0:?}")]
     NoSession(Duration),
     /// A database refuses its branch, or cannot be reached.
     #[error("{database}: {failure}")]
@@ -26,7 +26,7 @@ pub enum Error {
     Aborted(Abort),
     /// Its process has it under way, and may not have prepared everything: it can be rolled back by
     /// hand, but not committed.
-    #[error("transaction {id} is under way in a process that lives: it can only be aborted")]
+    #[error("transaction {id} is in progress in a live process: it can only be aborted")]
     UnderWay {
         /// The transaction.
         id: String,
@@ -46,10 +46,10 @@ pub enum Error {
 #[non_exhaustive]
 pub enum Abort {
     /// Its owner wanted it so.
-    #[error("as it was told to")]
+    #[error("on request")]
     GivenUp,
     /// Its time was over.
-    #[error("its time was over")]
+    #[error("timed out")]
     Late,
     /// This database could not prepare its branch.
     #[error("{database}: {failure}")]
@@ -60,10 +60,10 @@ pub enum Abort {
         failure: Failure,
     },
     /// The session at the ensemble was lost. The same transaction may work again.
-    #[error("the session at the ensemble was lost")]
+    #[error("the session with the ensemble was lost")]
     Fenced,
     /// Somebody has ended it from outside.
-    #[error("somebody has resolved it so")]
+    #[error("it was resolved externally")]
     Resolved,
 }
 
@@ -71,7 +71,7 @@ pub enum Abort {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SetupError {
     /// The name has something else than letters, digits and `-_.`, or is empty or too long.
-    #[error("{0:?} is no name for a database: use up to 64 letters, digits and -_.")]
+    #[error("{0:?} is not a valid database name: use up to 64 letters, digits and -_.")]
     Name(String),
     /// The parameters of the connection cannot be read.
     #[error("{0}: {1}")]

@@ -151,7 +151,7 @@ impl Ledger {
     ) -> Result<Option<Record>, Refusal> {
         let Some((data, _)) = if_there(answer)? else { return Ok(None) };
         let record = Record::parse(&data);
-        let why = "it is no record of a transaction";
+        let why = "not a transaction record";
         record.ok_or_else(|| unfit(self.path(id), why)).map(Some)
     }
 

@@ -96,7 +96,7 @@ impl<R: Resource> Resource for Lent<R> {
     }
 
     async fn commit_alone(&self, _: &mut BranchName, _: &BranchName) -> Result<(), Failure> {
-        Err(Failure::Refused("it does not commit alone".to_owned()))
+        Err(Failure::Refused("one-phase commit is not supported".to_owned()))
     }
 
     async fn finish(

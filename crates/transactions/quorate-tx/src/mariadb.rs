@@ -191,7 +191,7 @@ impl MariaDb {
                 return Ok(found);
             }
         }
-        Err(Failure::Unclear("the connection that has prepared it still holds it".to_owned()))
+        Err(Failure::Unclear("the connection that prepared the branch still holds it".to_owned()))
     }
 }
 
@@ -370,7 +370,7 @@ impl Resource for MariaDb {
         let mut advice = Advice::default();
         let rows = self.pool.query(DURABILITY).await?;
         if first(&rows) != "1" {
-            let text = "a crash of the machine loses transactions that have committed; set it to 1";
+            let text = "a machine crash loses committed transactions; set it to 1";
             advice.warnings.push(format!("innodb_flush_log_at_trx_commit: {text}"));
         }
         // Only users with the privilege PROCESS may see the following.
@@ -433,7 +433,7 @@ fn fault(error: &Error) -> Fault {
     };
     let mut text = format!("{} ({})", error.message, error.code);
     if error.code == RESOURCE_MANAGER_ERROR {
-        text.push_str("; MySQL says this if the user lacks the privilege XA_RECOVER_ADMIN");
+        text.push_str("; MySQL reports this if the user lacks the privilege XA_RECOVER_ADMIN");
     }
     let is_unclear = ENDS.contains(&error.code);
     let failure = if is_unclear { Failure::Unclear(text) } else { Failure::Refused(text) };

@@ -89,7 +89,9 @@ impl<D: Driver> Pool<D> {
     /// address may lead to the primary by now.
     pub(crate) fn not_primary(&self, what: &str) -> Failure {
         self.idle().clear();
-        Failure::Unclear(format!("it is {what}, and only the primary knows what is prepared"))
+        Failure::Unclear(format!(
+            "the server is {what}, and only the primary knows the prepared transactions"
+        ))
     }
 
     async fn take(self: &Arc<Pool<D>>, permits: &Arc<Semaphore>) -> Result<Lease<D>, Fault> {

@@ -263,7 +263,7 @@ impl Resource for Postgres {
     async fn listing(&self) -> Result<Listing, Failure> {
         let mut rows = self.pool.query(&format!("{IDENTITY}; {PREPARED}")).await?.into_iter();
         let Some(Ok([identity, is_standby])) = rows.next().map(<[String; 2]>::try_from) else {
-            return Err(Failure::Unclear("it does not say which server it is".to_owned()));
+            return Err(Failure::Unclear("the database did not report its identity".to_owned()));
         };
         if is_standby != "f" {
             return Err(self.pool.not_primary(STANDBY));
@@ -374,10 +374,10 @@ const SETTINGS: [(&str, &str, &str); 3] = [
     (
         "max_prepared_transactions",
         "0",
-        "no transaction can be prepared; take as many as connections",
+        "no transaction can be prepared; set it to the number of connections",
     ),
-    ("fsync", "off", "a crash of the machine loses transactions that have committed"),
-    ("full_page_writes", "off", "a crash of the machine can destroy the database"),
+    ("fsync", "off", "a machine crash loses committed transactions"),
+    ("full_page_writes", "off", "a machine crash can corrupt the database"),
 ];
 /// A client that waits for a row that a prepared transaction has changed waits for its ID.
 const WAITING: &str = "SELECT p.gid, left(a.query, 200) FROM pg_locks l \

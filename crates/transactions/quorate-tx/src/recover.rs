@@ -256,7 +256,7 @@ impl Shared {
         match done {
             Ok(Found::Branch) => {
                 let database = database.name();
-                tracing::info!(database, branch = %name, ?outcome, "finished what was left");
+                tracing::info!(database, branch = %name, ?outcome, "finished an orphaned branch");
                 self.figures.swept.fetch_add(1, Ordering::Relaxed);
                 let is_commit = outcome == Outcome::Commit;
                 *(if is_commit { &mut swept.committed } else { &mut swept.rolled_back }) += 1;
@@ -307,12 +307,15 @@ pub(crate) async fn keep_sweeping(shared: Weak<Shared>, every: Duration) {
                     tracing::warn!(failure, "a branch or a database is left for the next sweep");
                 }
                 for branch in &swept.unknown {
-                    tracing::error!(branch, "an operator has to resolve it: see `quorate tx list`");
+                    tracing::error!(
+                        branch,
+                        "an operator must resolve this branch: see `quorate tx list`"
+                    );
                 }
                 others
             }
             Err(error) => {
-                tracing::warn!(%error, "the sweep did not end");
+                tracing::warn!(%error, "the sweep did not finish");
                 tokio::time::sleep(every).await;
                 continue;
             }

@@ -67,13 +67,13 @@ impl Seat {
         }
         let (domain, _) = client.get(root).await?;
         let domain = std::str::from_utf8(&domain).ok().and_then(Domain::parse);
-        let why = "its data is no domain of transactions: use a path of their own";
+        let why = "its data is not a transaction domain: use a dedicated path for transactions";
         let domain = domain.ok_or_else(|| unfit(root.clone(), why))?;
         let live = format!("{root}/live/c-");
         let made = client.create(&live, label.to_owned()).mode(Mode::EphemeralSequential).await?;
         let live = made.path;
         let epoch = live.rsplit('/').next().and_then(epoch_of);
-        let epoch = epoch.ok_or_else(|| unfit(live.clone(), "its name has no number"))?;
+        let epoch = epoch.ok_or_else(|| unfit(live.clone(), "its name has no sequence number"))?;
         make(&client, &format!("{root}/log/{epoch}"), "").await?;
         let first = getrandom::u64().map_err(no_entropy)? % FIRST_MAX / ROUND * ROUND + 1;
         if ledger.retention.is_on() {

@@ -122,10 +122,12 @@ impl<R: Resource> Held<R> {
             Some(text) => (text, false),
             None if truth != Ok(None) || !is_commit => return Ok(()),
             None if self.resource.identity().await? != self.identity => {
-                ("another server has replaced the one that prepared it, and lacks it", false)
+                ("the server that prepared the branch was replaced by one that lacks it", false)
             }
             None if self.may_be_finished => return Ok(()),
-            None => ("somebody else has finished it, and the database does not say how", true),
+            None => {
+                ("another client finished the branch, and the database does not report how", true)
+            }
         };
         let text = report_text(self.resource.name(), text, outcome);
         self.report = Some(Report { outcome, text, may_be_swept });
@@ -139,10 +141,12 @@ pub(crate) fn contradiction(
     outcome: Outcome,
 ) -> Result<Option<&'static str>, Failure> {
     match truth {
-        Ok(Some(truth)) if *truth != outcome => Ok(Some("somebody has finished it the other way")),
-        Err(Failure::Refused(_)) if outcome == Outcome::Commit => {
-            Ok(Some("the database has no trace of it, as after a restore or a lossy failover"))
+        Ok(Some(truth)) if *truth != outcome => {
+            Ok(Some("another client finished the branch with the opposite outcome"))
         }
+        Err(Failure::Refused(_)) if outcome == Outcome::Commit => Ok(Some(
+            "the database has no trace of the branch, as after a restore or a lossy failover",
+        )),
         Ok(_) | Err(Failure::Refused(_)) => Ok(None),
         Err(failure @ Failure::Unclear(_)) => Err(failure.clone()),
     }
@@ -255,7 +259,7 @@ async fn within<T>(
     time: Duration,
     work: impl Future<Output = Result<T, Failure>>,
 ) -> Result<T, Failure> {
-    let silent = |_| Err(Failure::Unclear(format!("no answer within {time:?}")));
+    let silent = |_| Err(Failure::Unclear(format!("no response within {time:?}")));
     tokio::time::timeout(time, work).await.unwrap_or_else(silent)
 }
 

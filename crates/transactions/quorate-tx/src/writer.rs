@@ -90,7 +90,7 @@ impl Writer {
             let seat = self.ledger.seat().await;
             // Without its mark an abort is still known to this process, and to all once that is gone.
             if let Err(error) = self.abort(&seat.client, &aborts).await {
-                tracing::debug!(%error, "aborts are not marked");
+                tracing::debug!(%error, "cannot record aborts");
             }
             if let Err(error) = self.ledger.delete(&seat.client, &forget).await {
                 tracing::debug!(%error, "records are left for the next sweep");
@@ -131,7 +131,7 @@ impl Writer {
         if refused.is_final() {
             return Some(Fact::Fenced);
         }
-        tracing::warn!(root = ledger.root, %refused, "commits cannot be recorded");
+        tracing::warn!(root = ledger.root, %refused, "cannot record commits");
         Some(Fact::NotRecorded)
     }
 

@@ -82,7 +82,7 @@ async fn a_sweep_reports_a_rollback_by_hand() {
     let name = house.postgres.run("SELECT gid FROM pg_prepared_xacts").unwrap();
     house.postgres.run(&format!("ROLLBACK PREPARED '{name}'")).unwrap();
     assert_eq!(sweep_twice(&coordinator).await, 1);
-    assert!(coordinator.survey().await.unwrap().reports[&id].contains("the other way"));
+    assert!(coordinator.survey().await.unwrap().reports[&id].contains("the opposite outcome"));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -210,7 +210,7 @@ async fn s62_what_a_person_finishes_in_postgresql_is_reported_unless_it_is_the_o
         let name = house.postgres.run("SELECT gid FROM pg_prepared_xacts").unwrap();
         house.postgres.run(&format!("{verb} PREPARED '{name}'")).unwrap();
     };
-    let text = "shop: somebody else has finished it, and the database does not say how";
+    let text = "shop: another client finished the branch, and the database does not report how";
     let mut expected = BTreeMap::from([(id, format!("{text}; the outcome is Commit"))]);
     for (verb, outcome, is_reported) in [
         ("COMMIT", Outcome::Commit, false),
@@ -220,7 +220,8 @@ async fn s62_what_a_person_finishes_in_postgresql_is_reported_unless_it_is_the_o
     ] {
         let id = meddled(&house, &coordinator, outcome, async || at_bank(verb).await).await;
         if is_reported {
-            let text = "bank: somebody has finished it the other way; the outcome is";
+            let text = "bank: another client finished the branch with the opposite outcome; the \
+                        outcome is";
             expected.insert(id, format!("{text} {outcome:?}"));
         }
     }

@@ -88,7 +88,7 @@ impl Calls {
             if text.len() > LIST_MAX {
                 steps.list.pop();
                 return Err(invalid(format!(
-                    "the steps of a transaction have {LIST_MAX} bytes at most"
+                    "the steps of a transaction must not exceed {LIST_MAX} bytes"
                 )));
             }
             // After an error the ensemble may have the step. It stays in the list as not tried, so

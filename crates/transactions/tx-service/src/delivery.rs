@@ -61,7 +61,7 @@ impl Calls {
         branch: &BranchName,
         outcome: Outcome,
     ) -> Result<Found, Failure> {
-        let in_flight = || Failure::Unclear("a service has not answered yet".to_owned());
+        let in_flight = || Failure::Unclear("a service has not responded yet".to_owned());
         let (calls, node, id) = (self.clone(), self.node(branch), branch.id);
         if !self.shared.deliveries.lock().insert(node.clone()) {
             return Err(in_flight());
@@ -108,7 +108,7 @@ impl Calls {
             Outcome::Abort => ("cancel", &step.cancel),
         };
         let Some(request) = request else { return Ok(()) };
-        let fail = |why: &str| Failure::Unclear(format!("{} does not {action}: {why}", step.name));
+        let fail = |why: &str| Failure::Unclear(format!("{} failed to {action}: {why}", step.name));
         if let Some(trouble) = step.failure.as_ref().filter(|trouble| trouble.attempts > 0) {
             // The other server's clock may be ahead.
             let waited = Duration::from_millis(now_ms().abs_diff(trouble.last_ms));
@@ -211,7 +211,7 @@ impl List {
         let Some((data, stat)) = if_there(client.get(node).await)? else { return Ok(None) };
         let steps = serde_json::from_slice(&data).map_err(|error| Error::Unfit {
             path: node.to_owned(),
-            why: format!("it is no list of steps: {error}"),
+            why: format!("not a list of steps: {error}"),
         })?;
         Ok(Some(List { node: node.to_owned(), steps, version: stat.version }))
     }

@@ -80,7 +80,7 @@ impl Entry {
             State::after(transaction.commit().await)
         } else {
             transaction.roll_back().await;
-            let reason = if wish.is_some() { "as it was told to" } else { "its time was over" };
+            let reason = if wish.is_some() { "on request" } else { "timed out" };
             State::Aborted { reason: reason.to_owned() }
         };
         if matches!(state, State::Aborted { .. }) {

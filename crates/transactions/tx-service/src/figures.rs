@@ -14,18 +14,22 @@ pub(crate) async fn text(service: &Service) -> String {
     let Figures { begun, committed, aborted, unknown, swept } = coordinator.figures();
     let mut text = String::new();
     for (name, value, about) in [
-        ("begun", begun, "Transactions that were begun."),
-        ("committed", committed, "Transactions that have committed."),
-        ("aborted", aborted, "Transactions that were rolled back."),
-        ("unknown", unknown, "Clients that were told that nobody knows the outcome yet."),
-        ("recovered_branches", swept, "Branches of lost processes that this one has finished."),
+        ("begun", begun, "Transactions started."),
+        ("committed", committed, "Transactions committed."),
+        ("aborted", aborted, "Transactions rolled back."),
+        ("unknown", unknown, "Responses that reported an unknown outcome."),
+        (
+            "recovered_branches",
+            swept,
+            "Branches of failed processes that this process has finished.",
+        ),
     ] {
         let name = format!("{name}_total");
         let value = value.load(Ordering::Relaxed).to_string();
         family(&mut text, &name, "counter", about, [(String::new(), value)]);
     }
     let oldest = coordinator.oldest().unwrap_or_default().as_secs_f64().to_string();
-    let about = "Age of the oldest transaction that this process has under way.";
+    let about = "Age of the oldest transaction in progress in this process.";
     family(&mut text, "oldest_seconds", "gauge", about, [(String::new(), oldest)]);
     let doubts =
         tokio::time::timeout(SURVEY_MAX, Doubts::gather(coordinator, &service.calls)).await;
@@ -52,12 +56,12 @@ pub(crate) async fn text(service: &Service) -> String {
     }
     let label = |name: &str| format!("{{database=\"{name}\"}}");
     let counts = prepared.iter().map(|(name, (count, _))| (label(name), count.to_string()));
-    family(&mut text, "prepared", "gauge", "Branches that are prepared, of any process.", counts);
+    family(&mut text, "prepared", "gauge", "Prepared branches of all processes.", counts);
     let ages = prepared.iter().map(|(name, (_, age))| (label(name), age.as_secs_f64().to_string()));
-    let about = "Age of the oldest of these; 0 if the database does not tell.";
+    let about = "Age of the oldest prepared branch; 0 if the database does not report it.";
     family(&mut text, "prepared_oldest_seconds", "gauge", about, ages);
     let waiting = survey.waiting.len().to_string();
-    let about = "Clients of databases that wait for a prepared branch.";
+    let about = "Database clients waiting for a prepared branch.";
     family(&mut text, "waiting", "gauge", about, [(String::new(), waiting)]);
     text
 }

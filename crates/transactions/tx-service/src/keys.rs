@@ -122,7 +122,7 @@ fn parse(data: &[u8]) -> Option<(Id, Duration)> {
 }
 
 fn unfit(path: &str) -> Refusal {
-    Refusal::Unfit { path: path.to_owned(), why: "it is no idempotency key".to_owned() }
+    Refusal::Unfit { path: path.to_owned(), why: "not an idempotency key".to_owned() }
 }
 
 const AT_ONCE: usize = 500;

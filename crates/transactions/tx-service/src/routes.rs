@@ -83,7 +83,7 @@ impl Site {
         match done {
             Ok(answer) => answer.unwrap_or_else(IntoResponse::into_response),
             Err(error) => {
-                tracing::error!(%error, "a request did not end");
+                tracing::error!(%error, "a request handler did not finish");
                 StatusCode::INTERNAL_SERVER_ERROR.into_response()
             }
         }
@@ -93,17 +93,19 @@ impl Site {
 /// A body of JSON; an empty one is that of `{}`.
 fn read<T: DeserializeOwned>(body: &[u8]) -> Result<T, Refusal> {
     let body = if body.is_empty() { b"{}" } else { body };
-    serde_json::from_slice(body).map_err(|error| Refusal::Bad(format!("the body: {error}")))
+    serde_json::from_slice(body).map_err(|error| Refusal::Bad(format!("invalid body: {error}")))
 }
 
 fn seconds(value: Option<f64>, default: Duration, max: Duration) -> Result<Duration, Refusal> {
     let Some(value) = value else { return Ok(default) };
     let time = Duration::try_from_secs_f64(value).ok().filter(|time| *time <= max);
-    time.ok_or_else(|| Refusal::Bad(format!("{value} is no time of 0 to {} s", max.as_secs())))
+    time.ok_or_else(|| {
+        Refusal::Bad(format!("{value} is not a duration between 0 and {} s", max.as_secs()))
+    })
 }
 
 fn transaction(id: &str) -> Result<Id, Refusal> {
-    parse_id(id).ok_or_else(|| Refusal::Bad(format!("{id:?} is no name of a transaction")))
+    parse_id(id).ok_or_else(|| Refusal::Bad(format!("{id:?} is not a transaction name")))
 }
 
 async fn begin(State(site): State<Site>, body: axum::body::Bytes) -> Response {

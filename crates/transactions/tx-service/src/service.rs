@@ -87,13 +87,13 @@ pub(crate) struct Shown {
 /// Why something cannot be done.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Refusal {
-    #[error("no transaction {0} is known: its outcome has expired, or it was never begun")]
+    #[error("unknown transaction {0}: its outcome has expired, or it was never started")]
     NoTransaction(String),
     #[error("{0} belongs to the server at {1}")]
     Elsewhere(String, String),
     #[error("the transaction has ended")]
     Ended(State),
-    #[error("{0:?} is no database of this server")]
+    #[error("{0:?} is not a database of this server")]
     NoDatabase(String),
     #[error("the transaction has no step {0:?} whose confirm or cancel has failed")]
     NotStuck(String),
@@ -138,7 +138,7 @@ impl Service {
         retries: bool,
     ) -> Result<Shown, Refusal> {
         if name.len() > KEY_MAX {
-            return Err(Refusal::Bad(format!("a key has {KEY_MAX} bytes at most")));
+            return Err(Refusal::Bad(format!("a key must not exceed {KEY_MAX} bytes")));
         }
         loop {
             let key = self.keys.read(name).await?;
@@ -185,7 +185,7 @@ impl Service {
     async fn open(self: &Arc<Service>, time: Duration) -> Result<(Id, Arc<Entry>), Refusal> {
         if self.table().entries.len() >= self.open_max {
             let count = self.open_max;
-            return Err(Refusal::TooMany(format!("{count} transactions are in progress already")));
+            return Err(Refusal::TooMany(format!("{count} transactions are already in progress")));
         }
         let transaction = in_time(self.coordinator.begin(time)).await?;
         let id = parse_id(&transaction.id()).expect("a coordinator writes what it reads");
@@ -230,7 +230,7 @@ impl Service {
         let known = known.ok_or_else(|| Refusal::NoDatabase(database.to_owned()))?;
         if !label.is_empty() && !is_name(label) {
             return Err(Refusal::Bad(
-                "the name of a branch has up to 64 letters, digits and -_.".into(),
+                "a branch name may have up to 64 letters, digits and -_.".into(),
             ));
         }
         let entry = self.entry(id).await?;
@@ -240,7 +240,9 @@ impl Service {
             return Err(Refusal::Ended(entry.ended().await));
         };
         if work.lent.len() >= BRANCHES_MAX {
-            return Err(Refusal::Bad(format!("a transaction has {BRANCHES_MAX} branches at most")));
+            return Err(Refusal::Bad(format!(
+                "a transaction may have at most {BRANCHES_MAX} branches"
+            )));
         }
         let (branch, statements) = known.lend(&mut work.transaction, label, entry.time).await?;
         if !work.lent.iter().any(|(_, other)| *other == branch) {
@@ -377,7 +379,7 @@ async fn in_time<T>(work: impl Future<Output = Result<T, Error>>) -> Result<T, E
 async fn expire_keys(service: Weak<Service>, period: Duration) {
     while let Some(keys) = service.upgrade().map(|service| service.keys.clone()) {
         if let Err(error) = keys.expire().await {
-            tracing::warn!(%error, "expired keys are left for the next time");
+            tracing::warn!(%error, "cannot remove expired keys; retrying later");
         }
         drop(keys);
         tokio::time::sleep(period).await;

@@ -111,16 +111,16 @@ impl Step {
     pub(crate) fn check(&self, policy: &Policy) -> Result<(), Objection> {
         let invalid = |text: &str| Err(Objection::Invalid(text.to_owned()));
         if !quorate_tx::is_name(&self.name) {
-            return invalid("the name of a step has 1 to 64 letters, digits and -_.");
+            return invalid("a step name must have 1 to 64 letters, digits and -_.");
         }
         if self.failure.is_some() {
             return invalid("unknown field `failure`");
         }
         if self.timeout.is_some_and(|time| time <= 0.0 || time > SECONDS_MAX) {
-            return invalid("the timeout of a step is above 0, and 3600 s at most");
+            return invalid("the timeout of a step must be above 0 and at most 3600 s");
         }
         if self.retry_interval.is_some_and(|time| !(0.0..=SECONDS_MAX).contains(&time)) {
-            return invalid("retry_interval is 0 to 3600 s");
+            return invalid("retry_interval must be between 0 and 3600 s");
         }
         let later = || self.confirm.iter().chain(&self.cancel);
         let stored = self.headers.iter().chain(later().flat_map(|request| &request.headers));
@@ -145,7 +145,8 @@ impl Step {
     ) -> Result<Vec<(String, String)>, Objection> {
         if !policy.allowed.has(&request.url) {
             let url: String = request.url.chars().take_while(|c| *c != '?').take(200).collect();
-            let why = "this server may not call it; its operator allows addresses with --allow";
+            let why =
+                "this server may not call this URL; the operator allows addresses with --allow";
             return Err(Objection::Forbidden(format!("{url}: {why}")));
         }
         let mut all = BTreeMap::new();

@@ -39,7 +39,9 @@ impl Decision {
         while !link.is_stopped() {
             match self.look(link).await {
                 Ok(Some((acl, value))) if is_fixed(&acl) => return Ok(News::Decided(value)),
-                Ok(Some(_)) => return self.unfit("it can be changed, so it is no decided value"),
+                Ok(Some(_)) => {
+                    return self.unfit("the node is writable, so it is not a decided value");
+                }
                 Ok(None) => {}
                 Err(Error::ConnectionLost) => continue,
                 Err(error) => return Err(error.into()),
@@ -51,7 +53,8 @@ impl Decision {
                 Err(Error::Refused(ErrorCode::NodeExists)) => {}
                 Err(Error::Unknown) if lost < LOST_MAX => lost += 1,
                 Err(Error::Unknown) => {
-                    return self.unfit("no server takes the value: it may be over their limit");
+                    return self
+                        .unfit("no server accepted the value: it may exceed their size limit");
                 }
                 Err(Error::Refused(ErrorCode::NoNode)) if !folder.is_empty() => {
                     link.make_folder(folder, &Bytes::new(), &Acl::open()).await?;

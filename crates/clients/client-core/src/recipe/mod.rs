@@ -150,13 +150,13 @@ pub enum News {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Loss {
     /// No server was heard for so long that the session may be over.
-    #[error("no server was heard in time: the session may be over")]
+    #[error("no server responded in time: the session may have expired")]
     Doubtful,
     /// Somebody has deleted the node that stands for it.
-    #[error("somebody has deleted its node")]
+    #[error("another client deleted the recipe's node")]
     Deleted,
     /// The numbers of new nodes have run out in its folder.
-    #[error("the folder has no more numbers for new nodes: delete it while nobody uses it")]
+    #[error("the parent node has run out of sequence numbers: delete it while no client uses it")]
     Exhausted,
     /// A node has data that the recipe cannot work with.
     #[error("{path}: {why}")]

@@ -84,7 +84,7 @@ impl Presence {
             match link.exists(NODE, self.path.clone()).await.map_err(fail)? {
                 Some(stat) if is_unknown && is_own(&stat, link) => return Ok(()),
                 Some(stat) if stat.ephemeral_owner == 0 => {
-                    let why = "the node does not belong to a session".to_owned();
+                    let why = "the node is not ephemeral".to_owned();
                     return Err(News::Failed(Loss::Unfit { path: self.path.clone(), why }));
                 }
                 Some(_) => {

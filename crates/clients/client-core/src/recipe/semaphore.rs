@@ -132,7 +132,7 @@ impl Semaphore {
                 let text = data.as_deref().and_then(|data| std::str::from_utf8(data).ok());
                 match text.and_then(|text| text.trim().parse::<u64>().ok()) {
                     Some(size) if size != u64::from(self.size) => {
-                        let why = format!("it is a semaphore of {size} leases, not {}", self.size);
+                        let why = format!("the semaphore has {size} leases, not {}", self.size);
                         Err(News::Failed(Loss::Unfit { path, why }))
                     }
                     // Somebody may use the data for something else.

@@ -99,7 +99,9 @@ fn answer(exchange: &mut Exchange, token: Option<&[u8]>) -> Result<Reply, String
         None if exchange.is_answered => {
             exchange.client.step(&[]).map_err(|_| exchange.client.refusal().to_owned())
         }
-        None => Err("the server has no logins: it was started without a JAAS file".to_owned()),
+        None => {
+            Err("the server does not support SASL: it was started without a JAAS file".to_owned())
+        }
     }
 }
 

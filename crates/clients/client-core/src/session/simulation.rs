@@ -211,7 +211,7 @@ impl World {
             Output::Probe { .. } => panic!("read-only mode was not asked for"),
             Output::State(state) => assert!(!state.is_final(), "{state:?}"),
             Output::Event { watcher, event } => {
-                let known = self.watchers.get_mut(&watcher.0).expect("told before it was set");
+                let known = self.watchers.get_mut(&watcher.0).expect("reported before it was set");
                 known.told.push((self.step, event.kind));
                 assert!(self.paths.contains(&event.path) || event.path == "/", "{}", event.path);
                 self.marks.resumed += usize::from(event.kind == EventKind::Resumed);

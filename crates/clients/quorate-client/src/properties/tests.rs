@@ -66,7 +66,7 @@ fn flags_of_java_count_and_the_last_one_wins() {
 #[test]
 fn what_would_make_a_connection_less_safe_than_asked_is_refused() {
     for (line, part) in [
-        ("zookeeper.ssl.context.supplier.class=a.B", "no classes of Java"),
+        ("zookeeper.ssl.context.supplier.class=a.B", "cannot load Java classes"),
         ("zookeeper.ssl.enabledProtocols=TLSv1", "line 2"),
         ("zookeeper.ssl.keyStore.location=a\nzookeeper.ssl.keyStore.type=secret", "PKCS12"),
         ("jute.maxbuffer=many", "not a number"),

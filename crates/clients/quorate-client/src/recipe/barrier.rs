@@ -153,7 +153,7 @@ impl DoubleBarrier {
     /// The session is over, the access lists forbid it, or somebody deletes the nodes.
     pub async fn enter(&self) -> Result<Inside, Error> {
         if self.settings.size == 0 || self.settings.size > MEMBERS_MAX {
-            return Err(Error::InvalidArgument("a double barrier has 1 to 1000 members"));
+            return Err(Error::InvalidArgument("a double barrier must have 1 to 1000 members"));
         }
         let random = u128::from_le_bytes(crate::builder::random()?);
         let settings = client_core::DoubleBarrier { random, ..self.settings.clone() };

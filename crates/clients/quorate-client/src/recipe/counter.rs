@@ -137,7 +137,8 @@ impl Counter {
             (self.format, adds.iter().map(|add| add.amount).collect::<Vec<_>>());
         let change = move |data: Option<&Bytes>| {
             let sum = amounts.iter().try_fold(format.read(data)?, |sum, add| sum.checked_add(*add));
-            sum.and_then(|sum| format.write(sum)).ok_or_else(|| "the sum does not fit".to_owned())
+            sum.and_then(|sum| format.write(sum))
+                .ok_or_else(|| "the counter would overflow".to_owned())
         };
         let inner = Arc::clone(&self.value.inner);
         let recipe = inner.value.clone().update(change, random);
@@ -195,7 +196,9 @@ impl Format {
             }
             Format::Text => std::str::from_utf8(data).ok().and_then(|text| text.parse().ok()),
         };
-        number.ok_or_else(|| format!("its {} bytes are no counter of this kind", data.len()))
+        number.ok_or_else(|| {
+            format!("the data ({} bytes) is not a counter in this format", data.len())
+        })
     }
 
     fn write(self, number: i64) -> Option<Bytes> {

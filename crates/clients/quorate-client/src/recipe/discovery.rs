@@ -79,10 +79,12 @@ impl Services {
     /// id. Otherwise those of [`Lock::take`](crate::Lock::take).
     pub async fn register(&self, instance: &Instance) -> Result<Guard, Error> {
         if instance.service_type != ServiceType::Dynamic {
-            return Err(Error::InvalidArgument("only dynamic instances live with a session"));
+            return Err(Error::InvalidArgument(
+                "only dynamic instances can be registered with a session",
+            ));
         }
         if instance.id.is_empty() || instance.id.contains('/') {
-            return Err(Error::InvalidArgument("an instance's id must be the name of a node"));
+            return Err(Error::InvalidArgument("an instance's id must be a valid node name"));
         }
         let mut instance = instance.clone();
         if instance.registration_time_ms == 0 {

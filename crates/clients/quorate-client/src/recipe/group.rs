@@ -129,10 +129,10 @@ impl Group {
     pub async fn join(&self, name: &str, data: impl Into<Bytes>) -> Result<Guard, Error> {
         let data = data.into();
         if name.is_empty() || name.contains('/') {
-            return Err(Error::InvalidArgument("a member's name must be that of a node"));
+            return Err(Error::InvalidArgument("a member's name must be a valid node name"));
         }
         if self.layout != GroupLayout::Curator && !data.is_empty() {
-            return Err(Error::InvalidArgument("members of kazoo's parties have no data"));
+            return Err(Error::InvalidArgument("members of a kazoo party cannot have data"));
         }
         let unique = u128::from_le_bytes(crate::builder::random()?);
         let (node, data) = match self.layout {

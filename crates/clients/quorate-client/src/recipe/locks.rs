@@ -52,7 +52,7 @@ impl Locks {
         let mut sorted: Vec<(usize, Lock)> = locks.into_iter().enumerate().collect();
         sorted.sort_by(|(_, one), (_, other)| one.path().cmp(other.path()));
         let Some((_, first)) = sorted.first() else {
-            return Err(Error::InvalidArgument("no lock is named"));
+            return Err(Error::InvalidArgument("no locks were given"));
         };
         let session = &first.client().handle().shared;
         if !sorted.iter().all(|(_, lock)| Arc::ptr_eq(session, &lock.client().handle().shared)) {
@@ -61,7 +61,7 @@ impl Locks {
         if sorted.is_sorted_by(|(_, one), (_, other)| one.path() < other.path()) {
             Ok(Locks { sorted })
         } else {
-            Err(Error::InvalidArgument("a lock is named twice"))
+            Err(Error::InvalidArgument("the same lock was given twice"))
         }
     }
 

@@ -123,7 +123,7 @@ impl Queue {
         priority: i32,
     ) -> Result<(), Error> {
         if self.inner.queue.layout == Layout::Kazoo && !(0..1000).contains(&priority) {
-            return Err(Error::InvalidArgument("a priority of kazoo is 0 to 999"));
+            return Err(Error::InvalidArgument("a kazoo priority must be between 0 and 999"));
         }
         self.put_as(data.into(), Some(priority)).await
     }

@@ -139,7 +139,7 @@ impl Semaphore {
     fn enter(&self, count: u32) -> Result<Turn, Error> {
         if count == 0 || count > self.settings.size.min(LEASES_MAX) {
             return Err(Error::InvalidArgument(
-                "one can take 1 to 1000 leases, and not more than the semaphore has",
+                "the number of leases must be between 1 and 1000, and at most the semaphore's size",
             ));
         }
         let random = u128::from_le_bytes(crate::builder::random()?);

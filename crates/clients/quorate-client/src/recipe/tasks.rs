@@ -95,7 +95,7 @@ impl Tasks {
     /// of [`Group::join`](crate::Group::join).
     pub async fn join(&self, name: &str) -> Result<Share, Error> {
         if self.names.iter().any(|name| name.is_empty() || name.contains('/')) {
-            return Err(Error::InvalidArgument("a task's name must be that of a node"));
+            return Err(Error::InvalidArgument("a task's name must be a valid node name"));
         }
         let group = self.client.group(&format!("{}/members", self.path)).acl(self.acl.clone());
         let members = group.members().await?;

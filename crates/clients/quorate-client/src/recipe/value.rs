@@ -78,7 +78,7 @@ impl SharedValue {
         let data = data.into();
         let change = move |old: Option<&Bytes>| match old == expected.as_ref() {
             true => Ok(data.clone()),
-            false => Err("it has other data".to_owned()),
+            false => Err("the current value is not the expected one".to_owned()),
         };
         match self.change(change).await {
             Ok(_) => Ok(true),

@@ -5,7 +5,7 @@
 #[non_exhaustive]
 pub enum Error {
     /// A text is no address of an agent.
-    #[error("{address:?} is no address of an agent: {why}")]
+    #[error("{address:?} is not a valid agent address: {why}")]
     Address {
         /// The text.
         address: String,
@@ -13,7 +13,7 @@ pub enum Error {
         why: &'static str,
     },
     /// A token has characters that none has.
-    #[error("the token has characters that none has")]
+    #[error("the token contains invalid characters")]
     Token,
     /// A folder for what is known cannot be used.
     #[error("{folder}: {why}")]
@@ -32,7 +32,7 @@ pub enum Error {
         why: String,
     },
     /// An agent has answered that it does not do this.
-    #[error("{agent} refuses it with status {status}: {text}")]
+    #[error("{agent} refused the request with status {status}: {text}")]
     Refused {
         /// The agent's address.
         agent: String,

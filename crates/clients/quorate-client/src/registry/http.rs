@@ -53,7 +53,7 @@ pub(super) async fn ask(
     let (parts, body) = match exchange {
         Ok(Ok(response)) => response.into_parts(),
         Ok(Err(why)) => return Err(silent(why)),
-        Err(_) => return Err(silent("it does not answer in time".to_owned())),
+        Err(_) => return Err(silent("the request timed out".to_owned())),
     };
     if parts.status == StatusCode::OK {
         return Ok(Answer { headers: parts.headers, body });
@@ -69,7 +69,7 @@ async fn exchange(
     let stream = match timeout(CONNECT_MAX, TcpStream::connect(address)).await {
         Ok(Ok(stream)) => stream,
         Ok(Err(error)) => return Err(format!("cannot connect: {error}")),
-        Err(_) => return Err("cannot connect in time".to_owned()),
+        Err(_) => return Err("timed out while connecting".to_owned()),
     };
     let shaken = http1::handshake(TokioIo::new(stream)).await;
     let (mut sender, connection) = shaken.map_err(|error| explain(&error))?;

@@ -107,7 +107,7 @@ impl Offer {
             weights: Weights { passing: self.weight, warning: 1 },
             check: Check {
                 check_id: self.check_id(),
-                name: "the program reports that it runs",
+                name: "application heartbeat",
                 ttl,
                 status: "passing",
                 deregister_critical_service_after: "10m",

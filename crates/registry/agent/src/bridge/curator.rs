@@ -29,7 +29,7 @@ fn found(path: &str, name: &str, instance: &Instance) -> Result<Found, String> {
     let mut service = Service {
         name: name.to_owned(),
         address: address.ok_or("the instance has no address")?,
-        port: port.try_into().map_err(|_| format!("{port} is no port"))?,
+        port: port.try_into().map_err(|_| format!("{port} is not a valid port"))?,
         ..Service::default()
     };
     if let Some(port) = instance.ssl_port {
@@ -116,7 +116,7 @@ mod tests {
         for (json, expected) in [
             ("{", "EOF"),
             (r#"{"name":"a","id":"b"}"#, "no address"),
-            (r#"{"name":"a","id":"b","address":"c","port":-1}"#, "-1 is no port"),
+            (r#"{"name":"a","id":"b","address":"c","port":-1}"#, "-1 is not a valid port"),
         ] {
             let Seen::Unreadable(why) = read("a/b", json.as_bytes()) else { panic!("{json}") };
             assert!(why.contains(expected), "{why}");

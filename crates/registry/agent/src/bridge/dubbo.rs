@@ -33,7 +33,7 @@ fn found(interface: &str, url: &Url<'_>) -> Result<Found, String> {
     let parameter = |key: &str| url.parameters.get(key).copied().unwrap_or_default();
     let weight = match parameter("weight") {
         "" => USUAL_WEIGHT,
-        weight => weight.parse::<u32>().map_err(|_| format!("{weight:?} is no weight"))?,
+        weight => weight.parse::<u32>().map_err(|_| format!("{weight:?} is not a valid weight"))?,
     };
     // An instance without a weight has 1 here, and 100 there.
     let passing = u16::try_from(weight / USUAL_WEIGHT).unwrap_or(u16::MAX).max(1);
@@ -113,7 +113,7 @@ impl Url<'_> {
         if host.is_empty() {
             return Err("the URL has no host".to_owned());
         }
-        let port = port.parse().map_err(|_| format!("{port:?} is no port"))?;
+        let port = port.parse().map_err(|_| format!("{port:?} is not a valid port"))?;
         let parameters = query.split(['&', ';']).filter_map(|pair| pair.split_once('='));
         Ok(Url { protocol, host, port, parameters: parameters.collect() })
     }
@@ -144,13 +144,13 @@ fn decode(text: &str) -> Result<String, String> {
             b'%' => {
                 let digits = after.get(..2).and_then(|digits| std::str::from_utf8(digits).ok());
                 let byte = digits.and_then(|digits| u8::from_str_radix(digits, 16).ok());
-                bytes.push(byte.ok_or("a percent sign without two digits")?);
+                bytes.push(byte.ok_or("a percent sign is not followed by two hex digits")?);
                 rest = &after[2..];
             }
             _ => bytes.push(*byte),
         }
     }
-    String::from_utf8(bytes).map_err(|_| "the name is no text in UTF-8".to_owned())
+    String::from_utf8(bytes).map_err(|_| "the name is not valid UTF-8".to_owned())
 }
 
 /// What the keys of metadata begin with that are parameters there.
@@ -199,9 +199,9 @@ mod tests {
             ("a", "no protocol"),
             ("a%3A%2F%2Fb%2Fc", "no port"),
             ("a%3A%2F%2F%3A1%2Fc", "no host"),
-            ("a%3A%2F%2Fb%3A70000", "\"70000\" is no port"),
-            ("a%3", "without two digits"),
-            ("%FF", "no text"),
+            ("a%3A%2F%2Fb%3A70000", "\"70000\" is not a valid port"),
+            ("a%3", "not followed by two hex digits"),
+            ("%FF", "not valid UTF-8"),
         ] {
             let Seen::Unreadable(why) = read(&format!("a/providers/{url}")) else {
                 panic!("{url}")

@@ -25,10 +25,10 @@ pub enum Layout {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BadTarget {
     /// The layout has another name.
-    #[error("{0:?} begins with none of curator: and dubbo:")]
+    #[error("{0:?} must start with curator: or dubbo:")]
     Layout(String),
     /// The rest is no path of a node.
-    #[error("{0:?} is no folder of an ensemble: it must begin with a slash, and name a node")]
+    #[error("{0:?} is not a valid znode path: it must start with a slash and name a node")]
     Folder(String),
 }
 
@@ -76,7 +76,7 @@ mod tests {
         assert_eq!("dubbo:/dubbo/".parse::<Target>().expect("it is good").folder, "/dubbo");
         for text in ["services", "consul:/a", "curator:", "curator:/", "curator:a", "dubbo:/a//b"] {
             let error = text.parse::<Target>().expect_err("it is none").to_string();
-            assert!(error.contains("begin"), "{error}");
+            assert!(error.contains("must start with"), "{error}");
         }
     }
 }

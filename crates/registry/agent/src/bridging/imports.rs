@@ -121,7 +121,7 @@ fn check(id: &str, old: Option<&Arc<Instance>>, said: (Status, &str), wall: Wall
     let old = old.and_then(|old| old.checks.first()).map(|view| &view.check);
     let since_ms = old.filter(|old| (old.status, &*old.output) == said).map(|old| old.since_ms);
     Check {
-        name: "Its node in the ensemble".to_owned(),
+        name: "Znode in the ensemble".to_owned(),
         service: Some(id.to_owned()),
         status,
         output: output.to_owned(),
@@ -132,8 +132,8 @@ fn check(id: &str, old: Option<&Arc<Instance>>, said: (Status, &str), wall: Wall
 
 /// The key of metadata by which a host is known to stand for a target.
 const BRIDGE: &str = "bridge";
-const THERE: &str = "its node is there";
-const OFF: &str = "it does not want to be called";
-const GONE: &str = "its node is gone";
+const THERE: &str = "the znode exists";
+const OFF: &str = "the instance is disabled";
+const GONE: &str = "the znode was deleted";
 /// For as long the registry may doubt that it is gone.
 const GONE_MAX_MS: u64 = 600_000;

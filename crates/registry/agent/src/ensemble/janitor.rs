@@ -18,20 +18,25 @@ impl Ensemble {
             let done = match self.connected().await {
                 Ok(client) => {
                     if std::mem::take(&mut is_lost) {
-                        tracing::info!(ensemble = self.0.servers, "keys and locks are there again");
+                        tracing::info!(
+                            ensemble = self.0.servers,
+                            "keys and locks are available again"
+                        );
                     }
                     self.hold_office(&client).await
                 }
                 Err(Trouble::Client(Error::Closed)) => return,
                 Err(error) => {
                     if !std::mem::replace(&mut is_lost, true) {
-                        tracing::warn!(ensemble = self.0.servers, %error, "no keys and locks now");
+                        tracing::warn!(
+                            ensemble = self.0.servers, %error, "keys and locks are unavailable"
+                        );
                     }
                     Ok(())
                 }
             };
             if let Err(error) = done {
-                tracing::debug!(%error, "the ensemble is not cleaned up now");
+                tracing::debug!(%error, "cleanup in the ensemble failed");
             }
             tokio::time::sleep(PAUSE).await;
         }

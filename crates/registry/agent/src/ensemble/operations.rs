@@ -99,7 +99,7 @@ impl Ensemble {
                     }
                     (_, Asked::Clock(call)) => view.add_clock(call.await?.mtime),
                     (Read::Node(_) | Read::Children(_) | Read::Clock, _) => {
-                        unreachable!("each read is asked for in its own way")
+                        unreachable!("each read has its own request")
                     }
                 }
             }

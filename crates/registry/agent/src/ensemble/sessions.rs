@@ -68,12 +68,12 @@ impl Ensemble {
                 // Somebody has renewed it in this moment.
                 Err(Error::BadVersion) => {}
                 Ok(()) | Err(Error::NoNode) => {
-                    tracing::debug!(id, "a session has ended by itself");
+                    tracing::debug!(id, "a session has expired");
                     // If that fails, the janitor does it.
                     let _ = self.free(&client, &id).await;
                     return;
                 }
-                Err(error) => tracing::debug!(id, %error, "a session cannot be ended yet"),
+                Err(error) => tracing::debug!(id, %error, "cannot destroy a session yet"),
             }
         }
     }

@@ -8,9 +8,9 @@ pub(super) enum Trouble {
     #[error("{0}")]
     Client(#[from] Error),
     /// Others were quicker each time.
-    #[error("others change the same keys all the time: try again")]
+    #[error("too many concurrent changes to the same keys: try again")]
     Busy,
-    #[error("these keys have more than {0} MiB: ask for a part of them, or for their names")]
+    #[error("these keys hold more than {0} MiB: request fewer keys, or only their names")]
     TooMuch(usize),
     #[error("a transaction of {0} bytes is too large: it writes more than 1 MiB")]
     TooLarge(usize),

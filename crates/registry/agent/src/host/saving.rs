@@ -18,7 +18,9 @@ impl Host {
         if let Some(store) = &self.0.store
             && let Err(error) = store.save_checks(checks)
         {
-            tracing::warn!(%error, "the checks could not be saved: they end with this agent");
+            tracing::warn!(
+                %error, "the checks could not be saved: they will be lost when this agent stops"
+            );
         }
     }
 
@@ -49,7 +51,7 @@ impl Host {
         let result = tokio::task::spawn_blocking(move || store.save_own(&state.only(&name))).await;
         match result.map_err(io::Error::other).flatten() {
             Ok(()) => *saved = version,
-            Err(error) => tracing::warn!(%error, "what was registered here could not be saved"),
+            Err(error) => tracing::warn!(%error, "local registrations could not be saved"),
         }
     }
 
@@ -61,7 +63,7 @@ impl Host {
         match saved.map_err(io::Error::other).flatten() {
             Ok(()) => true,
             Err(error) => {
-                tracing::warn!(%error, "what is known could not be saved");
+                tracing::warn!(%error, "the registry state could not be saved");
                 false
             }
         }

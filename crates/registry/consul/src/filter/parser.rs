@@ -10,14 +10,17 @@ use serde_json::Value;
 pub(super) fn parse(text: &str, fields: &'static [Field]) -> Result<Expression, Wrong> {
     let mut parser = Parser { text, at: 0, fields, depth: 0, regexes: 0 };
     if text.len() > LENGTH_MAX {
-        return Err(parser.wrong(LENGTH_MAX, format!("it has more than {LENGTH_MAX} bytes")));
+        return Err(
+            parser.wrong(LENGTH_MAX, format!("the filter is longer than {LENGTH_MAX} bytes"))
+        );
     }
     let expression = parser.any()?;
     parser.skip_space();
     match parser.rest().chars().next() {
         None => Ok(expression),
         Some(found) => {
-            Err(parser.wrong(parser.at, format!("`and`, `or` or the end, not {found:?}")))
+            Err(parser
+                .wrong(parser.at, format!("expected `and`, `or` or the end, found {found:?}")))
         }
     }
 }
@@ -73,7 +76,7 @@ impl Parser<'_> {
         }
         self.depth += 1;
         if self.depth > DEPTH_MAX {
-            return Err(self.wrong(self.at, format!("nested more than {DEPTH_MAX} times")));
+            return Err(self.wrong(self.at, format!("nested more than {DEPTH_MAX} levels deep")));
         }
         let inner = if is_not { Expression::Not(Box::new(self.one()?)) } else { self.any()? };
         if !is_not && !self.sign(")") {
@@ -96,7 +99,7 @@ impl Parser<'_> {
             }
         };
         let Some(path) = selector.path else {
-            return Err(self.wrong(selector.at, "the name of a field is missing"));
+            return Err(self.wrong(selector.at, "a field name is missing"));
         };
         let (kind, is_key) = self.resolve(&path, selector.at)?;
         let test = self.test(kind, operator, value, at)?;
@@ -119,7 +122,7 @@ impl Parser<'_> {
             if self.word("empty") {
                 return Ok((Operator::IsEmpty, is_negated));
             }
-            return Err(self.wrong(self.at, "`is` is followed by `empty` or `not empty`"));
+            return Err(self.wrong(self.at, "`is` must be followed by `empty` or `not empty`"));
         }
         let is_negated = self.word("not");
         let words = [
@@ -148,7 +151,7 @@ impl Parser<'_> {
             (Operator::Equals, Kind::Text) => Ok(Test::Is(Value::String(value))),
             (Operator::Equals, Kind::Number) => match value.parse::<i64>() {
                 Ok(number) => Ok(Test::Is(number.into())),
-                Err(_) => Err(self.wrong(at, format!("{value:?} is no whole number"))),
+                Err(_) => Err(self.wrong(at, format!("{value:?} is not an integer"))),
             },
             (Operator::Equals, Kind::Flag) => match options::switch("", &value) {
                 Ok(flag) if !value.is_empty() => Ok(Test::Is(flag.into())),
@@ -163,7 +166,7 @@ impl Parser<'_> {
             }
             (Operator::Matches, Kind::Text) => self.regex(&value, at),
             (_, Kind::Object(fields) | Kind::Objects(fields)) => {
-                Err(self.wrong(at, format!("one of its fields is needed: {}", names(fields))))
+                Err(self.wrong(at, format!("select one of its fields: {}", names(fields))))
             }
             (
                 Operator::Equals
@@ -172,7 +175,7 @@ impl Parser<'_> {
                 | Operator::Matches
                 | Operator::IsEmpty,
                 _,
-            ) => Err(self.wrong(at, "this field cannot be compared in this way")),
+            ) => Err(self.wrong(at, "this field does not support this operator")),
         }
     }
 
@@ -189,7 +192,7 @@ impl Parser<'_> {
             Err(error) => {
                 let error = error.to_string();
                 let last = error.lines().last().unwrap_or_default();
-                Err(self.wrong(at, format!("no regular expression: {last}")))
+                Err(self.wrong(at, format!("invalid regular expression: {last}")))
             }
         }
     }
@@ -202,7 +205,10 @@ impl Parser<'_> {
                 Kind::Object(fields) | Kind::Objects(fields) => {
                     let found = fields.iter().find(|(other, _)| other == name);
                     let (_, kind) = found.ok_or_else(|| {
-                        self.wrong(at, format!("no field {name:?}; there are {}", names(fields)))
+                        self.wrong(
+                            at,
+                            format!("no field {name:?}; the fields are {}", names(fields)),
+                        )
                     })?;
                     *kind
                 }
@@ -215,7 +221,9 @@ impl Parser<'_> {
                     Kind::Object(fields)
                 }
                 Kind::Text | Kind::Number | Kind::Flag | Kind::Texts => {
-                    return Err(self.wrong(at, format!("no field {name:?}: it is in no object")));
+                    return Err(
+                        self.wrong(at, format!("no field {name:?}: its parent is not an object"))
+                    );
                 }
             };
         }
@@ -236,7 +244,7 @@ impl Parser<'_> {
                 let path = self.path()?;
                 Ok(Operand { at, text: self.text[at..self.at].to_owned(), path: Some(path) })
             }
-            Some(c) => Err(self.wrong(at, format!("a name or a value, not {c:?}"))),
+            Some(c) => Err(self.wrong(at, format!("expected a name or a value, found {c:?}"))),
             None => Err(self.wrong(at, "a name or a value is missing")),
         }
     }
@@ -249,7 +257,7 @@ impl Parser<'_> {
                 self.at += 1;
                 let name = self.take(is_name).to_owned();
                 if name.is_empty() {
-                    return Err(self.wrong(self.at, "a name is missing behind the dot"));
+                    return Err(self.wrong(self.at, "a name is missing after the dot"));
                 }
                 path.push(name);
             } else if self.rest().starts_with('[') {
@@ -271,7 +279,7 @@ impl Parser<'_> {
         let mut chars = self.rest().char_indices();
         let quote = match chars.next() {
             Some((_, quote @ ('"' | '`'))) => quote,
-            Some(_) | None => return Err(self.wrong(start, "a text in quotes is missing")),
+            Some(_) | None => return Err(self.wrong(start, "a quoted string is missing")),
         };
         let mut text = String::new();
         while let Some((at, c)) = chars.next() {
@@ -288,12 +296,12 @@ impl Parser<'_> {
                 Some((_, 'n')) => '\n',
                 Some((_, 't')) => '\t',
                 Some(_) | None => {
-                    let why = r#"after \ only \, ", n and t have a meaning; use ` in place of ""#;
+                    let why = r#"only \, ", n and t may follow \; use ` instead of ""#;
                     return Err(self.wrong(start + at, why));
                 }
             });
         }
-        Err(self.wrong(start, "the quotes do not end"))
+        Err(self.wrong(start, "unterminated string"))
     }
 
     /// Takes a word, if it comes next as a whole.

@@ -30,7 +30,7 @@ impl Record {
         bytes.put_u8(HEAD);
         bytes.put_u64(self.flags);
         bytes.put_u64(self.locks);
-        bytes.put_u8(u8::try_from(self.session.len()).expect("nobody else gets a lock"));
+        bytes.put_u8(u8::try_from(self.session.len()).expect("only a valid session gets a lock"));
         bytes.put_slice(self.session.as_bytes());
         bytes.put_slice(&self.value);
         bytes.freeze()

@@ -51,7 +51,7 @@ fn named(name: &str, what: &str) -> Result<String, Answer> {
 /// What a client sends for a new session; nothing for one with all defaults.
 fn session(body: &[u8], site: &Site) -> Result<Session, Refusal> {
     if body.len() > SESSION_MAX_BYTES {
-        let text = format!("a session has at most {SESSION_MAX_BYTES} bytes");
+        let text = format!("a session must not exceed {SESSION_MAX_BYTES} bytes");
         return Err(Refusal::new(413, text));
     }
     let mut fields = if body.is_empty() { Fields::default() } else { Fields::parse(body)? };
@@ -79,7 +79,7 @@ fn session(body: &[u8], site: &Site) -> Result<Session, Refusal> {
     };
     // Consul takes further fields here, and here alone.
     if !node.is_empty() && node != site.name {
-        let text = "Missing node registration: a session lives with the agent that creates it";
+        let text = "Missing node registration: a session must belong to the agent that creates it";
         return Err(Refusal::new(500, format!("{text}, which is {:?}", site.name)));
     }
     Ok(session)

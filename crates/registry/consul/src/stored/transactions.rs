@@ -73,8 +73,8 @@ fn impossible(op_index: usize, what: String) -> Answer {
 /// The verb of an operation, its key, and the other fields.
 fn about(mut fields: Fields) -> Result<(String, String, Fields), Refusal> {
     let Some(mut about) = fields.object("KV")? else {
-        let text = "transactions here are about keys alone: register hosts, services and checks \
-                    by /v1/catalog/register";
+        let text = "transactions support only KV operations: register nodes, services and checks \
+                    with /v1/catalog/register";
         return Err(Refusal::new(501, text));
     };
     fields.end()?;

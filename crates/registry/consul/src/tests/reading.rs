@@ -416,7 +416,7 @@ fn wrong_requests() {
         400 Invalid query parameter: "ns": there are no namespaces but "default"
 
         GET /v1/health/service/web?stale&consistent
-        400 ?stale and ?consistent exclude each other
+        400 ?stale and ?consistent are mutually exclusive
 
         GET /v1/nothing
         404 there is no /v1/nothing
@@ -655,11 +655,11 @@ fn guarded_instances_are_offered_as_passing() {
         agent.member(host, Presence::Failed);
     }
     let answer = agent.get("/v1/health/service/db?passing&filter=Node.Node+==+h2");
-    let guard = "3 of 4 instances seem to fail; they are offered all the same";
+    let guard = "3 of 4 instances appear to have failed; they are still offered";
     assert_eq!(header(&answer, "X-Quorate-Guard"), Some(guard));
     let all: serde_json::Value = serde_json::from_slice(&answer.body).unwrap();
     assert_eq!(all[0]["Checks"][0]["Status"], "passing");
-    let output = "critical, but offered all the same: Agent not live or unreachable";
+    let output = "critical, but still offered: Agent not live or unreachable";
     assert_eq!(all[0]["Checks"][0]["Output"], output);
     // What was heard stands where checks are asked for.
     let critical = text(&agent.get("/v1/health/state/critical"));

@@ -121,7 +121,7 @@ fn refused_services() {
             400 Request decode failed: the body is empty
 
             PUT /v1/agent/service/register []
-            400 Request decode failed: the body is no object
+            400 Request decode failed: the body is not an object
 
             PUT /v1/agent/service/register {
             400 Request decode failed: EOF while parsing an object at line 1 column 1
@@ -133,25 +133,25 @@ fn refused_services() {
             400 Request decode failed: unknown field "Colour"
 
             PUT /v1/agent/service/register {"Name":"a","Port":"80"}
-            400 Request decode failed: Port must be a whole number in its range
+            400 Request decode failed: Port must be an integer within its range
 
             PUT /v1/agent/service/register {"Name":"a","Port":65536}
-            400 Request decode failed: Port must be a whole number in its range
+            400 Request decode failed: Port must be an integer within its range
 
             PUT /v1/agent/service/register {"Name":"a","Tags":"b"}
-            400 Request decode failed: Tags must be a list of texts
+            400 Request decode failed: Tags must be a list of strings
 
             PUT /v1/agent/service/register {"Name":"a","Address":"0.0.0.0"}
-            400 Invalid service address: callers cannot reach any address
+            400 Invalid service address: clients cannot connect to a wildcard address
 
             PUT /v1/agent/service/register {"Name":"a","Meta":{"a.b":"c"}}
-            400 Invalid Meta: key "a.b" may have letters, digits, _ and - alone
+            400 Invalid Meta: key "a.b" may only contain letters, digits, _ and -
 
             PUT /v1/agent/service/register {"Name":"a","Weights":{"Passing":0,"Warning":1}}
             400 Invalid Weights: Passing must be greater than 0
 
             PUT /v1/agent/service/register {"Name":"a","Connect":{"SidecarService":{"Port":1}}}
-            400 Connect is not supported: there is no service mesh here
+            400 Connect is not supported: Quorate has no service mesh
 
             PUT /v1/agent/service/register {"Name":"a","Check":{"HTTP":"http://a"}}
             400 Invalid check: Interval must be greater than 0
@@ -160,7 +160,7 @@ fn refused_services() {
             400 Invalid check: it needs a TTL, or an Interval with HTTP, TCP, UDP, GRPC or Args, or AliasNode or AliasService
 
             PUT /v1/agent/service/register {"Name":"a","Check":{"TTL":"10s","Interval":"10s"}}
-            400 Invalid check: Interval and TTL exclude each other
+            400 Invalid check: Interval and TTL are mutually exclusive
 
             PUT /v1/agent/service/register {"Name":"a","Check":{"TTL":"10"}}
             400 Request decode failed: TTL must be a duration such as "10s"
@@ -172,7 +172,7 @@ fn refused_services() {
             400 Invalid check: FailuresBeforeWarning must not be above FailuresBeforeCritical
 
             PUT /v1/agent/service/register {"Name":"a","Check":{"Args":["true"],"Interval":"1s"}}
-            500 Invalid check: Args runs a command, and only a file of the agent's operator may have that: use a TTL, and report to it
+            500 Invalid check: Args runs a command, which is only allowed in the agent's configuration files: use a TTL check and update it
 
             PUT /v1/agent/service/register {"Name":"a","Check":{"DockerContainerID":"x","Args":["true"],"Interval":"1s"}}
             400 Invalid check: DockerContainerID is not supported: use Args
@@ -446,7 +446,7 @@ fn other_hosts() {
             400 Must provide service name (Service.Service)
 
             PUT /v1/catalog/register {"Node":"a","Address":"b","Check":{"Node":"c","Name":"d"}}
-            400 node "c" of check "" is not "a", which is registered
+            400 node "c" of check "" does not match the node being registered, "a"
 
             PUT /v1/catalog/register {"Node":"a","Address":"b","Colour":"red"}
             400 Request decode failed: unknown field "Colour"
@@ -455,7 +455,7 @@ fn other_hosts() {
             400 Must provide node
 
             PUT /v1/catalog/deregister {"Node":"a1"}
-            400 this is the agent's own host: /v1/agent/leave takes it away
+            400 this is the agent's own node: use /v1/agent/leave to remove it
 
         "#]],
     );
@@ -498,7 +498,7 @@ fn membership() {
         200
 
         PUT /v1/agent/join/10.0.0.7?wan=1
-        500 this agent knows no other data centres: start it with `--wan`
+        500 this agent knows no other datacenters: start it with `--wan`
 
         PUT /v1/agent/join/
         400 Missing address

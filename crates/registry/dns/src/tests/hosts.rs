@@ -323,7 +323,7 @@ fn what_cannot_be_in_a_name_is_no_setting() {
         NameServer::new(settings, Rng::new(1)).err().map(|error| error.to_string())
     };
     assert_eq!(new("Consul.", "dc1"), None);
-    let error = r#""a..b" cannot be a domain: it needs labels of letters, digits, - and _"#;
+    let error = r#""a..b" is not a valid domain: labels may only contain letters, digits, - and _"#;
     assert_eq!(new("a..b", "dc1"), Some(error.to_owned()));
     for datacenter in ["", "a.b", "node", "Service", "ü"] {
         assert!(new("consul", datacenter).is_some(), "{datacenter}");

@@ -161,7 +161,7 @@ impl Model {
                     self.close(&id, run);
                 }
                 Output::Found { check, finding } => {
-                    if finding.output == "the check did not end in time" {
+                    if finding.output == "the check timed out" {
                         self.judge(&check, Status::Critical);
                     }
                     self.known.get_mut(&check).expect("it is defined").status = finding.status;

@@ -69,7 +69,7 @@ fn a_run_that_is_too_late_counts_for_nothing() {
     lab.define(tcp("web"));
     let run = lab.next().iter().find_map(run_of).expect("it runs");
     let out = lab.next();
-    let lost = found("web", Status::Critical, "the check did not end in time");
+    let lost = found("web", Status::Critical, "the check timed out");
     assert_eq!(out, [Output::Cancel(run), lost], "its host has lost it");
     assert_eq!(lab.give(Input::Ended { run, finding: finding(PASSING, "") }), []);
     assert_eq!(lab.run(PASSING), PASSING);

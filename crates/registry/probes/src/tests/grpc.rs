@@ -62,11 +62,11 @@ async fn a_service_says_how_it_is() {
     for (service, status, end) in [
         ("", Status::Passing, ": success"),
         ("shop", Status::Passing, "/shop: success"),
-        ("down", Status::Critical, "/down: the service says NOT_SERVING"),
-        ("damaged", Status::Critical, ": the answer is not as long as it says"),
-        ("long", Status::Critical, ": the answer is too long for one about health"),
-        ("late", Status::Critical, ": gRPC's status 13 (INTERNAL)"),
-        ("other", Status::Critical, ": gRPC's status 5 (NOT_FOUND): unknown service"),
+        ("down", Status::Critical, "/down: the service reports NOT_SERVING"),
+        ("damaged", Status::Critical, ": the response does not match its length prefix"),
+        ("long", Status::Critical, ": the response is too long for a health check"),
+        ("late", Status::Critical, ": gRPC status 13 (INTERNAL)"),
+        ("other", Status::Critical, ": gRPC status 5 (NOT_FOUND): unknown service"),
     ] {
         let Finding { status: found, output } = check(grpc(address, service, None)).await;
         assert!(output.starts_with(&format!("gRPC check {address}")), "{output}");

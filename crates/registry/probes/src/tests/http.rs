@@ -132,7 +132,7 @@ async fn redirections_lead_to_the_same_server_only() {
     for path in ["away", "round"] {
         let finding = check(get(format!("http://{address}/{path}"))).await;
         assert_eq!(finding.status, Status::Critical);
-        assert!(finding.output.contains("it redirects to"), "{}", finding.output);
+        assert!(finding.output.contains("redirect to"), "{}", finding.output);
     }
     assert_eq!(visits.load(Ordering::Relaxed), 0, "nobody has asked for the other server");
     let mut kind = get(format!("http://{address}/here"));

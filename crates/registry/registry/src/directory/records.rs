@@ -113,7 +113,7 @@ impl Directory {
         let mark = self.mark_of(&place, &name);
         let service = name;
         let entry = Entry { claim, service, is_vanished: false, mark, created, modified };
-        let host = self.hosts.get_mut(&place.node).expect("nobody has removed it");
+        let host = self.hosts.get_mut(&place.node).expect("it has not been removed");
         host.instances.insert(id, entry);
         self.touched.instances.insert(place);
     }

@@ -23,7 +23,7 @@ fn a_provider_that_registers_without_end_harms_nobody_else() {
         }
     };
     assert_eq!(taken, INSTANCES_MAX);
-    let text = "this agent has 20000 instances of service \"faulty\", and takes no more";
+    let text = "this agent has reached its limit of 20000 instances of service \"faulty\"";
     assert_eq!(error.to_string(), text);
     assert_eq!(register(&mut network, &[instance("agent-0", "good", "good")]), Ok(()));
     assert_eq!(

@@ -183,7 +183,7 @@ fn s53_a_lost_token_begins_a_new_session_and_a_broken_one_says_so() {
     let network = &mut Network::new(1, 5, plain);
     assert_eq!(network.agent(0).check(&Session::default()), Ok(()));
     let error = "no hex".parse::<Session>().unwrap_err().to_string();
-    assert!(error.contains("a new session knows nothing and can begin anywhere"));
+    assert!(error.contains("a new session needs no token and can start at any agent"));
     for text in ["", "0", "zz", "ff", "a1", "ü"] {
         assert!(text.parse::<Session>().is_err() && text.parse::<Context>().is_err(), "{text:?}");
     }

@@ -50,14 +50,14 @@ fn files_are_read_as_by_java() {
 #[test]
 fn errors_name_the_line_and_no_value() {
     for (text, expected) in [
-        ("\nA { x.Y required a=1234; };", "line 2: a text like this must stand in double quotes"),
-        ("A { x.Y required a=b@c; };", "line 1: a text like this must stand in double quotes"),
-        ("A { x.Y required a='b'; };", "line 1: a text like this must stand in double quotes"),
-        ("-A { x.Y required; };", "line 1: a text like this must stand in double quotes"),
+        ("\nA { x.Y required a=1234; };", "line 2: this value must be in double quotes"),
+        ("A { x.Y required a=b@c; };", "line 1: this value must be in double quotes"),
+        ("A { x.Y required a='b'; };", "line 1: this value must be in double quotes"),
+        ("-A { x.Y required; };", "line 1: this value must be in double quotes"),
         ("# c\nA { x.Y required; };", "line 1: a comment begins with //, not with #"),
         (
             "A {\n x.Y needed; };",
-            "line 2: required, requisite, sufficient, optional expected behind the class",
+            "line 2: required, requisite, sufficient, optional expected after the class",
         ),
         (
             "A { x.Y required a=b\n};",
@@ -66,12 +66,12 @@ fn errors_name_the_line_and_no_value() {
         ("A { x.Y required; }", "line 1: a semicolon expected, not the end of the file"),
         (
             "A { x.Y required; };\nA { x.Y required; };",
-            "line 2: the section A is there already, in line 1",
+            "line 2: the section A is already defined in line 1",
         ),
-        ("A { x.Y required a=\"b\n\"; };", "line 1: the text in quotes does not end in its line"),
+        ("A { x.Y required a=\"b\n\"; };", "line 1: the quoted string is not closed on its line"),
         (
             "A { x.Y required a=\"${nope}b\"; };",
-            "line 1: ${…} stands for a property that no -D flag sets",
+            "line 1: ${…} refers to a property that no -D flag sets",
         ),
         ("A x.Y required; };", "line 1: { expected, not a word"),
         (
@@ -79,7 +79,7 @@ fn errors_name_the_line_and_no_value() {
             "line 1: required, requisite, sufficient or optional expected, not a semicolon",
         ),
         ("A { x.Y required a; };", "line 1: = expected, not a semicolon"),
-        ("\n/* A { x.Y required; };", "line 2: the comment has no end"),
+        ("\n/* A { x.Y required; };", "line 2: unterminated comment"),
     ] {
         assert_eq!(shown(text), Err(expected.to_owned()), "{text}");
     }

@@ -68,7 +68,7 @@ impl<'a> Tokens<'a> {
             }
             Some('#') => return Err(self.error("a comment begins with //, not with #".to_owned())),
             Some(_) => {
-                return Err(self.error("a text like this must stand in double quotes".to_owned()));
+                return Err(self.error("this value must be in double quotes".to_owned()));
             }
         };
         Ok(())
@@ -98,7 +98,7 @@ impl<'a> Tokens<'a> {
             }
             before = letter;
         }
-        Err(JaasError { line: begun, wrong: "the comment has no end".to_owned() })
+        Err(JaasError { line: begun, wrong: "unterminated comment".to_owned() })
     }
 
     fn quoted(&mut self) -> Result<String, JaasError> {
@@ -129,7 +129,7 @@ impl<'a> Tokens<'a> {
     }
 
     fn unclosed(&self) -> JaasError {
-        self.error("the text in quotes does not end in its line".to_owned())
+        self.error("the quoted string is not closed on its line".to_owned())
     }
 
     fn error(&self, wrong: String) -> JaasError {

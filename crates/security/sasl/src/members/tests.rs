@@ -63,10 +63,13 @@ fn members_log_in_over_any_pieces() {
 #[test]
 fn a_wrong_password_is_refused_with_a_packet_that_says_so() {
     let error = log_in("guess", true, 1000).unwrap_err();
-    assert_eq!(error.reason, "its login is refused: wrong password of user \"member\"");
+    assert_eq!(error.reason, "the peer failed to authenticate: wrong password for user \"member\"");
     assert_eq!(error.farewell, *b"\x5f\x24\x35\x01\x35\x01\xed\xcc\xff\xff\xff\xff\0\0\0\0");
     let error = log_in("guess", false, 1000).unwrap_err();
-    assert_eq!(error.reason, "it refuses the login of this server: its log says why");
+    assert_eq!(
+        error.reason,
+        "the peer rejected this server's authentication: see its log for the reason"
+    );
 }
 
 #[test]
@@ -82,13 +85,16 @@ fn a_member_that_does_not_log_in_is_let_in_only_if_it_may() {
 fn a_side_that_knows_no_logins_is_told_by_its_first_bytes() {
     let (mut dialling, _) = dialling("secret");
     let error = dialling.step(&mut vec![0, 0, 0]).unwrap_err();
-    assert_eq!(error.reason, "it does not answer the login");
+    assert_eq!(error.reason, "the peer does not respond to authentication");
 }
 
 #[test]
 fn a_packet_that_claims_too_much_is_refused_at_once() {
     let mut inbound = b"\x5f\x24\x35\x01\x35\x01\xed\xcc\0\0\0\0\x7f\0\0\0".to_vec();
-    assert_eq!(accepting(true).step(&mut inbound).unwrap_err().reason, "its login is malformed");
+    assert_eq!(
+        accepting(true).step(&mut inbound).unwrap_err().reason,
+        "the peer's authentication message is malformed"
+    );
 }
 
 proptest! {

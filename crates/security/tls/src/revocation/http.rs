@@ -82,7 +82,7 @@ async fn body(stream: &mut (impl AsyncRead + Unpin), size_max: usize) -> io::Res
             break head;
         }
         if bytes.len() >= HEAD_SIZE_MAX {
-            return Err(invalid("its headers are too long"));
+            return Err(invalid("the response headers are too long"));
         }
         if stream.read_buf(&mut bytes).await? == 0 {
             return Err(io::ErrorKind::UnexpectedEof.into());
@@ -93,7 +93,7 @@ async fn body(stream: &mut (impl AsyncRead + Unpin), size_max: usize) -> io::Res
     let rest = end.min(size_max + 1).saturating_sub(bytes.len());
     stream.take(rest as u64).read_to_end(&mut bytes).await?;
     if bytes.len() > size_max || length.is_some_and(|length| length > size_max) {
-        return Err(invalid(&format!("its answer is longer than {size_max} bytes")));
+        return Err(invalid(&format!("the response is longer than {size_max} bytes")));
     }
     if length.is_some_and(|length| bytes.len() < length) {
         return Err(io::ErrorKind::UnexpectedEof.into());
@@ -111,12 +111,12 @@ fn head(bytes: &[u8]) -> io::Result<Option<(usize, Option<usize>)>> {
     let httparse::Status::Complete(size) = parsed else { return Ok(None) };
     let status = response.code.unwrap_or_default();
     if status != 200 {
-        return Err(invalid(&format!("it answers with HTTP status {status}")));
+        return Err(invalid(&format!("the response has HTTP status {status}")));
     }
     let header =
         |name: &str| response.headers.iter().find(|header| header.name.eq_ignore_ascii_case(name));
     if header("transfer-encoding").is_some() {
-        return Err(invalid("it answers in chunks, which HTTP/1.0 does not have"));
+        return Err(invalid("the response is chunked, which HTTP/1.0 does not allow"));
     }
     let length = header("content-length").map(|header| {
         let text = std::str::from_utf8(header.value).ok();
@@ -181,7 +181,7 @@ mod tests {
             ("HTTP/1.1 200 OK\r\nContent-Length: -1\r\n\r\nabc", Err("content-length")),
             ("HTTP/1.0 200 OK\r\n\r\nabcde", Err("longer than 4")),
             ("HTTP/1.0 302 Found\r\nLocation: http://a/\r\n\r\n", Err("status 302")),
-            ("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n", Err("chunks")),
+            ("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n", Err("chunked")),
             ("HTTP/1.0 200 OK\r\n", Err("unexpected end of file")),
             ("", Err("unexpected end of file")),
             ("ZK", Err("invalid")),

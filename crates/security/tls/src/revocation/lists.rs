@@ -22,12 +22,12 @@ pub(crate) fn judge_by_all(
     link: &Link,
     now: u64,
 ) -> Result<Answer<Verdict>, String> {
-    let mut cause = "the file has no list of its authority".to_owned();
+    let mut cause = "the file has no revocation list from its CA".to_owned();
     for list in lists {
         match judge(list, link, now) {
             Ok(answer) => return Ok(answer),
             Err(why) if why == OTHER_ISSUER => {}
-            Err(why) => cause = format!("its revocation list is of no use: {why}"),
+            Err(why) => cause = format!("its revocation list is unusable: {why}"),
         }
     }
     Err(cause)
@@ -51,7 +51,7 @@ pub(crate) fn judge(list: &[u8], link: &Link, now: u64) -> Result<Answer<Verdict
         X509Certificate::from_der(&link.certificate).map_err(|error| error.to_string())?;
     let scope = parsed.issuing_distribution_point();
     if !scope.is_none_or(|scope| covers(scope, &certificate).unwrap_or(false)) {
-        return Err("it is a list for other certificates".to_owned());
+        return Err("it covers other certificates".to_owned());
     }
     let end = end_of_signed(list, link, now)?;
     let revoked = parsed.find_serial(certificate.raw_serial());
@@ -74,15 +74,15 @@ fn end_of_signed(list: &[u8], link: &Link, now: u64) -> Result<u64, String> {
     let signed = Signed::from_der(list).map_err(unreadable)?;
     let text = signed.data.to_der().map_err(unreadable)?;
     if !link.is_by_issuer(signed.signature(&text)) {
-        return Err("it is not signed by the authority that signed the certificate".to_owned());
+        return Err("it is not signed by the CA that issued the certificate".to_owned());
     }
     let (begin, end) = dates(signed.data).map_err(unreadable)?;
-    let end = end.ok_or("it does not say when the next one comes")?;
+    let end = end.ok_or("it has no nextUpdate time")?;
     if begin.unix_duration().as_secs() > now + SKEW {
-        return Err(format!("it counts only from {begin} on: is a clock wrong?"));
+        return Err(format!("it is not valid before {begin}: is a clock wrong?"));
     }
     if end.unix_duration().as_secs() + SKEW < now {
-        return Err(format!("it has expired at {end}"));
+        return Err(format!("it expired at {end}"));
     }
     Ok(end.unix_duration().as_secs())
 }
@@ -187,4 +187,4 @@ impl<'a> Scope<'a> {
 }
 
 /// The cause that says the least, since a file has the lists of several authorities.
-const OTHER_ISSUER: &str = "it is the list of another authority";
+const OTHER_ISSUER: &str = "it was issued by another CA";

@@ -56,11 +56,11 @@ impl Question {
     /// # Errors
     /// Why it does not count.
     pub(crate) fn judge(&self, answer: &[u8], now: UnixTime) -> Result<Answer<Verdict>, String> {
-        let unreadable = |error: der::Error| format!("its answer cannot be read: {error}");
+        let unreadable = |error: der::Error| format!("its response cannot be read: {error}");
         let response = Response::from_der(answer).map_err(unreadable)?;
         let content = match (response.status, response.content) {
             (ResponseStatus::Successful, Some(content)) if content.kind == BASIC => content,
-            (status, _) => return Err(format!("it does not answer the question ({status:?})")),
+            (status, _) => return Err(format!("it rejected the request ({status:?})")),
         };
         let signed = Signed::from_der(content.bytes.as_bytes()).map_err(unreadable)?;
         let text = signed.data.to_der().map_err(unreadable)?;
@@ -71,7 +71,7 @@ impl Question {
         self.check_nonce(&data)?;
         let id = self.id().map_err(unreadable)?;
         let status = data.statuses.iter().find(|status| status.id.means(&id));
-        verdict(status.ok_or("its answer is about another certificate")?, now.as_secs())
+        verdict(status.ok_or("its response is about another certificate")?, now.as_secs())
     }
 
     fn id(&self) -> der::Result<CertificateId<'_>> {
@@ -102,7 +102,7 @@ impl Question {
             <&OctetStringRef>::from_der(nonce.value.as_bytes())
                 .map_or(true, |nonce| nonce.as_bytes() != self.nonce)
         });
-        if is_other { Err("its answer belongs to another question".to_owned()) } else { Ok(()) }
+        if is_other { Err("its response belongs to another request".to_owned()) } else { Ok(()) }
     }
 }
 
@@ -120,12 +120,12 @@ fn verdict(status: &Status<'_>, now: u64) -> Result<Answer<Verdict>, String> {
     let seconds = |time: &GeneralizedTime| time.to_unix_duration().as_secs();
     if seconds(&status.this_update) > now + SKEW {
         let begin = status.this_update.to_date_time();
-        return Err(format!("its answer counts only from {begin} on: is a clock wrong?"));
+        return Err(format!("its response is not valid before {begin}: is a clock wrong?"));
     }
     // Without an end it is news, as long as it is no older than clocks differ.
     let end = status.next_update.as_ref().unwrap_or(&status.this_update);
     if seconds(end) + SKEW < now {
-        return Err(format!("its answer has expired at {}", end.to_date_time()));
+        return Err(format!("its response expired at {}", end.to_date_time()));
     }
     let value = match &status.state {
         State::Good(_) => Verdict::Good,
@@ -154,5 +154,5 @@ pub(crate) fn responder(certificate: &CertificateDer<'_>) -> Option<String> {
 const SIGNERS_MAX: usize = 4;
 /// How a certificate names its responder, among other addresses.
 const BY_OCSP: &str = "1.3.6.1.5.5.7.48.1";
-const NOT_SIGNED: &str = "its answer is signed neither by the authority that signed the certificate, nor by somebody with \
-     a certificate of that authority for signing such answers";
+const NOT_SIGNED: &str = "its response is signed neither by the CA that issued the certificate nor \
+                          by a responder that this CA has authorized";

@@ -129,13 +129,16 @@ fn an_answer_counts_if_it_is_right_in_everything() {
     let since = "2023-11-14T22:13:20Z (KeyCompromise)".to_owned();
     check(&|data| data.statuses[0].state = revoked(), Ok(Verdict::Revoked(since)));
     check(&|data| data.statuses[0].state = State::Unknown(Null), Err("does not know"));
-    check(&|data| data.statuses[0].next_update = Some(time(now - SKEW - 1)), Err("has expired"));
+    check(
+        &|data| data.statuses[0].next_update = Some(time(now - SKEW - 1)),
+        Err("response expired"),
+    );
     check(&|data| data.statuses[0].next_update = Some(time(now - SKEW + 60)), Ok(Verdict::Good));
-    check(&|data| data.statuses[0].this_update = time(now + SKEW + 60), Err("counts only from"));
+    check(&|data| data.statuses[0].this_update = time(now + SKEW + 60), Err("is not valid before"));
     let old = |data: &mut Data<'_>| {
         (data.statuses[0].this_update, data.statuses[0].next_update) = (time(now - SKEW - 1), None);
     };
-    check(&old, Err("has expired"));
+    check(&old, Err("response expired"));
     let other = |data: &mut Data<'_>| {
         data.statuses[0].id.serial = AnyRef::new(Tag::Integer, &[5]).unwrap();
     };
@@ -145,7 +148,7 @@ fn an_answer_counts_if_it_is_right_in_everything() {
         let value = OctetStringRef::new(&[4, 1, 9]).unwrap();
         data.extensions = Some(vec![Extension { id: NONCE, is_critical: false, value }]);
     };
-    check(&nonce, Err("another question"));
+    check(&nonce, Err("another request"));
     let later = Response { status: ResponseStatus::TryLater, content: None }.to_der().unwrap();
     assert!(judge(&question, &later).unwrap_err().contains("TryLater"));
 }
@@ -323,10 +326,10 @@ async fn a_certificate_is_refused_with_the_cause() {
     let nobody = format!("http://{nobody}/");
     for (responder, expected) in [
         (Some(&revoked.address), "CN=signed was revoked at 2023-11-14T22:13:20Z (KeyCompromise)"),
-        (Some(&foreign.address), "its answer is signed neither by"),
-        (Some(&nobody), "does not answer: Connection refused"),
-        (Some(&"https://a/".to_owned()), "no address of plain HTTP; it names no revocation list"),
-        (None, "it names no responder of OCSP; it names no revocation list"),
+        (Some(&foreign.address), "its response is signed neither by"),
+        (Some(&nobody), "does not respond: Connection refused"),
+        (Some(&"https://a/".to_owned()), "not a plain HTTP URL; it names no revocation list"),
+        (None, "it names no OCSP responder; it names no revocation list"),
     ] {
         let responder = responder.map(String::as_str);
         let said = says(&sides(&authority, Online::Responders, responder, None)).await;
@@ -427,8 +430,8 @@ async fn a_list_is_fetched_if_no_responder_can_tell() {
     for (online, responder, list, expected) in [
         (Online::Lists, None, &nobody, "ok"),
         (Online::Lists, Some(&good), &revoked, "CN=signed was revoked at 2024-02-03T00:00:00Z"),
-        (Online::Lists, None, &expired, "it has expired at 2025-01-01T00:00:00Z"),
-        (Online::Lists, None, &foreign, "it is not signed by the authority"),
+        (Online::Lists, None, &expired, "it expired at 2025-01-01T00:00:00Z"),
+        (Online::Lists, None, &foreign, "it is not signed by the CA"),
         (Online::Responders, Some(&good), &revoked, "ok"),
         (Online::Responders, Some(&unknown), &nobody, "ok"),
         (Online::Responders, Some(&unknown), &revoked, "was revoked at"),

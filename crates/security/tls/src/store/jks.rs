@@ -34,7 +34,7 @@ pub(super) fn read_body(body: &[u8], password: &[u8]) -> Result<Contents, String
     let mut input = Reader(body.strip_prefix(&MAGIC).ok_or("it is not a JKS file")?);
     let version = input.u32()?;
     if !matches!(version, 1 | 2) {
-        return Err(format!("version {version} of the JKS format is not known"));
+        return Err(format!("unknown JKS format version {version}"));
     }
     let count = input.u32()?;
     let mut contents = Contents::default();
@@ -67,7 +67,7 @@ fn read_entry(
             contents.keys.push(KeyEntry { key, chain });
         }
         TAG_TRUSTED => contents.trusted.push(certificate(input, version)?),
-        other => return Err(format!("entry {alias:?} is of an unknown kind, {other}")),
+        other => return Err(format!("entry {alias:?} has the unknown type {other}")),
     }
     Ok(())
 }
@@ -77,7 +77,7 @@ fn certificate(input: &mut Reader<'_>, version: u32) -> Result<CertificateDer<'s
         let kind = input.text()?;
         if kind != b"X.509" {
             let kind = String::from_utf8_lossy(kind).into_owned();
-            return Err(format!("a certificate is of an unknown kind, {kind:?}"));
+            return Err(format!("a certificate has the unknown type {kind:?}"));
         }
     }
     let size = input.u32()?;
@@ -86,7 +86,7 @@ fn certificate(input: &mut Reader<'_>, version: u32) -> Result<CertificateDer<'s
 
 /// Decrypts a private key. What comes out is PKCS#8.
 fn decrypt(protected: &[u8], password: &[u8]) -> Result<Vec<u8>, String> {
-    let not_protected = |_| "it is not encrypted as JKS files are".to_owned();
+    let not_protected = |_| "it does not use the JKS key encryption".to_owned();
     let (_, sequence) = Sequence::from_der(protected).map_err(not_protected)?;
     let (rest, _algorithm) = Any::from_der(&sequence.content).map_err(not_protected)?;
     let (_, data) = OctetString::from_der(rest).map_err(not_protected)?;
@@ -99,7 +99,7 @@ fn decrypt(protected: &[u8], password: &[u8]) -> Result<Vec<u8>, String> {
         chunk.iter_mut().zip(digest).for_each(|(byte, mask)| *byte ^= mask);
     }
     if Sha1::new().chain_update(password).chain_update(&key).finalize()[..] != check[..] {
-        return Err("its password is not the one of the file".to_owned());
+        return Err("its password differs from the key store's password".to_owned());
     }
     Ok(key)
 }
@@ -139,4 +139,4 @@ const TAG_KEY: u32 = 1;
 const TAG_TRUSTED: u32 = 2;
 const DIGEST_SIZE: usize = 20;
 const DATE_SIZE: usize = 8;
-const CUT_OFF: &str = "the file ends too early";
+const CUT_OFF: &str = "the file is truncated";

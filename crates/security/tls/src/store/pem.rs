@@ -105,5 +105,5 @@ struct Scheme<'a> {
 const KEYS_MAX: usize = 16;
 const WEAK_CIPHER: &str = "the private key is encrypted with a cipher other than AES and 3DES: \
      convert it with openssl pkcs8 -topk8 -v2 aes256";
-const OLD_ENCRYPTION_REFUSED: &str = "the private key is encrypted in OpenSSL's old way, which neither Java nor Quorate reads: \
-     convert it with openssl pkcs8 -topk8";
+const OLD_ENCRYPTION_REFUSED: &str = "the private key is encrypted in OpenSSL's legacy format, \
+    which neither Java nor Quorate reads: convert it with openssl pkcs8 -topk8";

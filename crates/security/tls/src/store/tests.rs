@@ -80,9 +80,9 @@ fn errors_name_the_file_and_the_cause_but_no_password() {
         rsa.p12: it cannot be read as PKCS#12 with this password: MAC tag mismatch
         rsa.pem: the private key cannot be decrypted: the password is wrong
         missing.jks: No such file or directory (os error 2)
-        README.md: the extension does not say the format: name the file .jks, .p12 or .pem, or set its type to JKS, PKCS12 or PEM
-        ec.jks: BCFKS is the format of BouncyCastle's FIPS library and cannot be read here: make a PKCS#12 file of it with keytool -importkeystore -deststoretype PKCS12
-        old.pem: the private key is encrypted in OpenSSL's old way, which neither Java nor Quorate reads: convert it with openssl pkcs8 -topk8
+        README.md: cannot determine the format from the extension: name the file .jks, .p12 or .pem, or set its type to JKS, PKCS12 or PEM
+        ec.jks: BCFKS, the format of BouncyCastle's FIPS library, is not supported: convert the file to PKCS#12 with keytool -importkeystore -deststoretype PKCS12
+        old.pem: the private key is encrypted in OpenSSL's legacy format, which neither Java nor Quorate reads: convert it with openssl pkcs8 -topk8
         no-password: No such file or directory (os error 2)"#]].assert_eq(&errors);
 }
 

@@ -13,12 +13,17 @@ pub(super) fn figures() -> String {
     let open = (open >= 0).then_some(open as f64);
     let figures = Figures::parse(&stat, boot, &limits);
     [
-        ("process_cpu_seconds_total", "counter", "Processor time.", figures.cpu_seconds),
-        ("process_start_time_seconds", "gauge", "Start, since 1970.", figures.started),
+        ("process_cpu_seconds_total", "counter", "CPU time.", figures.cpu_seconds),
+        (
+            "process_start_time_seconds",
+            "gauge",
+            "Start time of the process, as Unix time.",
+            figures.started,
+        ),
         ("process_open_fds", "gauge", "Open file descriptors.", open),
-        ("process_max_fds", "gauge", "How many there may be.", figures.files_max),
-        ("process_virtual_memory_bytes", "gauge", "Address space.", figures.virtual_bytes),
-        ("process_resident_memory_bytes", "gauge", "Memory in use.", figures.resident_bytes),
+        ("process_max_fds", "gauge", "Maximum number of open file descriptors.", figures.files_max),
+        ("process_virtual_memory_bytes", "gauge", "Virtual memory size.", figures.virtual_bytes),
+        ("process_resident_memory_bytes", "gauge", "Resident memory size.", figures.resident_bytes),
         ("process_threads", "gauge", "Threads.", figures.threads),
     ]
     .into_iter()

@@ -27,7 +27,11 @@ impl Connection {
         let Ok(Some(token)) = reader.buffer() else { return self.close() };
         self.login.tokens += 1;
         if self.login.tokens > TOKENS_MAX {
-            return self.refuse_login(xid, desk.config, "it does not come to an end".to_owned());
+            return self.refuse_login(
+                xid,
+                desk.config,
+                "authentication takes too many steps".to_owned(),
+            );
         }
         let Some(logins) = &desk.config.logins else { return self.answer_token(xid, None) };
         let number = self.login_number();

@@ -51,7 +51,7 @@ impl Connection {
             }
             None => {
                 self.tally.auth_failures += 1;
-                let wrong = "its scheme reads knows only linearizable and local";
+                let wrong = "the scheme reads accepts only linearizable and local";
                 self.login.refusal = Some(wrong.to_owned());
                 self.refuse(xid, Zxid::ZERO, ErrorCode::AuthFailed.number());
             }

@@ -122,7 +122,8 @@ impl Connection {
             }
             Err(Unproved::AuthFailed) => {
                 self.tally.auth_failures += 1;
-                self.login.refusal = Some(format!("nothing is proved by its scheme {scheme:?}"));
+                self.login.refusal =
+                    Some(format!("authentication with the scheme {scheme:?} failed"));
                 self.refuse(xid, Zxid::ZERO, ErrorCode::AuthFailed.number());
             }
             Err(Unproved::OtherEnsemble) => self.close(),

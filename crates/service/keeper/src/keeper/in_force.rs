@@ -152,7 +152,7 @@ impl Keeper {
         let actual: Vec<&String> = in_force.rules.iter().filter(is_wanted).collect();
         let warning = (!wanted.is_empty()).then(|| {
             format!(
-                "settings in this member's file are not in force until all running members have \
+                "settings in this member's file take effect only when all running members have \
                  them: file={wanted:?} in_force={actual:?} members_that_differ={}",
                 differing.join(",")
             )
@@ -168,7 +168,7 @@ impl Keeper {
     pub(super) fn apply_settings(&mut self, tree: &mut Tree, body: &[u8]) {
         let in_force = &mut self.service.in_force;
         let Some(recorded) = Recorded::decode(body) else {
-            in_force.unknown = Some("an entry of settings in an unknown format".to_owned());
+            in_force.unknown = Some("a settings entry in an unknown format".to_owned());
             in_force.needs_review = true;
             return;
         };
@@ -178,7 +178,7 @@ impl Keeper {
         let new: Vec<&String> =
             recorded.current().iter().filter(|rule| !in_force.rules.contains(rule)).collect();
         if !new.is_empty() {
-            in_force.notices.insert(Level::Info, format!("settings are now in force: {new:?}"));
+            in_force.notices.insert(Level::Info, format!("settings are now in effect: {new:?}"));
         }
         in_force.set(&self.service.config, recorded.current(), tree);
         if in_force.unknown.is_none() {

@@ -152,7 +152,7 @@ impl Primary {
                 out.answers.push((from, revalidate(service, from, question, moment.now)));
                 Ok(())
             }
-            Some(_) | None => Err(BadLetter("a message of a kind that replicas do not write")),
+            Some(_) | None => Err(BadLetter("a message type that replicas do not send")),
         }
     }
 
@@ -172,7 +172,7 @@ impl Primary {
         if session == SessionId::NONE {
             return Err(BadLetter("a request without a session"));
         }
-        let op = OpCode::from_number(op).ok_or(BadLetter("an operation that does not exist"))?;
+        let op = OpCode::from_number(op).ok_or(BadLetter("an unknown operation"))?;
         // Recipes take the answer to a sync as proof that the session's timeout has begun anew, and
         // the replica may crash before its next heartbeat reports the client.
         if op == OpCode::Sync {
@@ -222,7 +222,7 @@ impl Primary {
             | OpCode::GetAllChildrenNumber
             | OpCode::SetWatches2
             | OpCode::AddWatch
-            | OpCode::WhoAmI => return Err(BadLetter("an operation that replicas do themselves")),
+            | OpCode::WhoAmI => return Err(BadLetter("an operation that replicas handle locally")),
         }
         Ok(())
     }

@@ -246,19 +246,22 @@ impl Replica {
                 let ForwardedRequest { session_id, cxid, .. } =
                     ForwardedRequest::decode(&mut data)?;
                 if !self.is_answer(session_id, cxid) {
-                    return Err(BadLetter("nobody asked for that read"));
+                    return Err(BadLetter("a response to a read that was not requested"));
                 }
                 self.end_round(Zxid(packet.zxid), section.outgoing);
                 self.reads.release(section.tree.last_zxid(), &mut service.ready);
                 Ok(())
             }
             Some(PacketKind::Sync) => {
-                let session = self.syncs.pop_front().ok_or(BadLetter("nobody asked for a sync"))?;
+                let session = self
+                    .syncs
+                    .pop_front()
+                    .ok_or(BadLetter("a response to a sync that was not requested"))?;
                 self.synced += 1;
                 self.release(session, &mut service.ready);
                 Ok(())
             }
-            Some(_) | None => Err(BadLetter("a message of a kind that primaries do not write")),
+            Some(_) | None => Err(BadLetter("a message type that primaries do not send")),
         }
     }
 
@@ -272,7 +275,7 @@ impl Replica {
         let asked = self.renewals.iter().position(|renewal| renewal.session == session);
         let renewal = asked.and_then(|place| self.renewals.remove(place));
         let Renewal { connection, timeout_ms, .. } =
-            renewal.ok_or(BadLetter("nobody asked for that session"))?;
+            renewal.ok_or(BadLetter("a response about a session that was not requested"))?;
         if reply.is_valid {
             service.renewed(session, connection, timeout_ms, now);
         } else {

@@ -76,7 +76,7 @@ impl Syncs {
 
     /// Takes out the oldest sync of an own client, answered or not.
     pub(super) fn take_own(&mut self) -> Box<[u8]> {
-        self.own.pop_front().expect("the queue of what is under way has as many").asker
+        self.own.pop_front().expect("the in-flight queue has as many entries").asker
     }
 
     /// The engine's answer. A sync that is not here any more was answered by a later one.

@@ -177,11 +177,11 @@ pub(crate) fn find_slots<D: Disk>(
     let malformed = |what| RecoverError::Slots { dir: dir.clone(), what };
     let kept = journal.kept();
     let announced = match kept.texts.get(ANNOUNCED) {
-        Some(text) => Some(Base::from_text(text).ok_or(malformed("an announced state"))?),
+        Some(text) => Some(Base::from_text(text).ok_or(malformed("an announced snapshot"))?),
         None => None,
     };
     let begins = match &kept.checkpoint {
-        Some(kept) => Some(read_base(kept).ok_or(malformed("where the log begins"))?),
+        Some(kept) => Some(read_base(kept).ok_or(malformed("the start of the log"))?),
         None => None,
     };
     if let Some(announced) = announced {

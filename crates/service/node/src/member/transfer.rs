@@ -143,7 +143,7 @@ impl<S: Shared> Member<S> {
             Ok(SnapshotProgress::Done { tree, .. }) if tree.last_zxid() < fetching.at => {
                 let (has, at) = (tree.last_zxid(), fetching.at);
                 self.transfer.fetching = None;
-                let reason = format!("the state is of {has}, and was to be of {at}");
+                let reason = format!("the snapshot is at {has}, expected {at}");
                 self.engine_handle(now, broadcast::Input::SnapshotRefused { link, reason });
             }
             Ok(SnapshotProgress::Done { tree, rest }) => {
@@ -275,7 +275,7 @@ impl<S: Shared> Member<S> {
     /// In an ensemble, and if something is under way.
     pub fn replace(&mut self, now: Time, tree: Tree, out: &mut Vec<Output>) {
         assert!(self.engine.status().is_none(), "only a server alone replaces its tree by itself");
-        assert!(self.gated.is_empty() && self.keeper.outstanding() == 0, "nothing is under way");
+        assert!(self.gated.is_empty() && self.keeper.outstanding() == 0, "nothing is in flight");
         let last = tree.last_zxid();
         self.replace_tree(tree);
         let Member { shared, engine, .. } = self;

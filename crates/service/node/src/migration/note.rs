@@ -109,8 +109,8 @@ impl EngineDirs {
             }
         }
         let note = std::str::from_utf8(&bytes[..have]).ok().and_then(Note::parse);
-        let what = "is no note of `quorate migrate`: restore it, or remove it if there is the data \
-                    of one engine only";
+        let what = "is not a marker file of `quorate migrate`: restore it, or remove it if only \
+                    one engine's data exists";
         note.map(Some).ok_or(Error::BadFile { path, what })
     }
 

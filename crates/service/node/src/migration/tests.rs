@@ -427,14 +427,14 @@ fn is_refused(disk: &SimulatedDisk, move_it: &Migration, to: EngineKind, with: &
 fn bad_data_is_refused_and_nothing_is_changed() {
     let (to_raft_of, to_zab_of) = (EngineKind::Raft, EngineKind::Zab);
     let empty = SimulatedDisk::default();
-    is_refused(&empty, &migration(1), to_raft_of, "no data of engine=zab");
-    is_refused(&empty, &migration(1), to_zab_of, "no data of engine=raft");
+    is_refused(&empty, &migration(1), to_raft_of, "no data for engine=zab");
+    is_refused(&empty, &migration(1), to_zab_of, "no data for engine=raft");
     let zab = zab_disk(MetadataMode::Strict);
-    is_refused(&zab, &migration(1), to_zab_of, "of engine=zab already");
+    is_refused(&zab, &migration(1), to_zab_of, "already for engine=zab");
     zab.install(Path::new("/data/raft/version-2/journal.0000000000000001"), b"?");
-    is_refused(&zab, &migration(1), to_raft_of, "there are files of engine=raft already");
+    is_refused(&zab, &migration(1), to_raft_of, "files for engine=raft already exist");
     zab.install(Path::new("/data/raft/version-2/snapshot.0"), b"?");
-    is_refused(&zab, &migration(1), to_raft_of, "move away what is not to count");
+    is_refused(&zab, &migration(1), to_raft_of, "move away the data that should not be used");
 
     let damaged = zab_disk(MetadataMode::Strict);
     for name in ["snapshot.0", "snapshot.200000001"] {
@@ -444,19 +444,19 @@ fn bad_data_is_refused_and_nothing_is_changed() {
 
     let half = zab_disk(MetadataMode::Strict);
     half.install(Path::new("/data/version-2/quorate.install"), b"1");
-    is_refused(&half, &migration(1), to_raft_of, "not wholly in place");
+    is_refused(&half, &migration(1), to_raft_of, "not fully installed");
 
     let raft = zab_disk(MetadataMode::Strict);
     to_raft(&raft);
     let other = Migration { cluster: [8; 16], ..migration(1) };
     is_refused(&raft, &other, to_zab_of, "another cluster");
-    is_refused(&raft, &migration(2), to_zab_of, "that of member 1, this is member 2");
+    is_refused(&raft, &migration(2), to_zab_of, "belongs to member 1, but this is member 2");
     let lost = raft.fork();
     lost.remove(Path::new("/data/raft/version-2/journal.0000000000000001")).unwrap();
-    is_refused(&lost, &migration(1), to_zab_of, "has lost its data");
+    is_refused(&lost, &migration(1), to_zab_of, "once lost its data");
     // A start notes it for good.
     assert!(recover_raft(&lost, 1).log.is_lost);
-    is_refused(&lost, &migration(1), to_zab_of, "has lost its data");
+    is_refused(&lost, &migration(1), to_zab_of, "once lost its data");
     raft.install(Path::new("/data/quorate.migration"), b"elsewhere 1");
-    is_refused(&raft, &migration(1), to_zab_of, "no note of");
+    is_refused(&raft, &migration(1), to_zab_of, "not a marker file of");
 }

@@ -87,7 +87,7 @@ pub enum SnapshotFault {
         max: usize,
     },
     /// An access list that is null.
-    #[error("a null access list")]
+    #[error("a null ACL")]
     NullAcl,
     /// The end of the stream is not the signature.
     #[error("the signature is missing")]

@@ -88,7 +88,7 @@ impl ConnectionTask {
         counters.metrics.counters.bytes_received_count += consumed as u64;
         drop(counters);
         if let Some(reason) = state.connection.take_refusal() {
-            tracing::warn!(%remote, reason, "a client has not proved who it is");
+            tracing::warn!(%remote, reason, "a client failed to authenticate");
             penalty.begin();
         }
         // While the connection is still locked, so that its requests stay in their order.
@@ -155,7 +155,7 @@ impl Cutter<'_> {
                 Err(error) => {
                     tracing::debug!(
                         remote = %self.remote, length = error.length,
-                        "closing a connection: a frame cannot have this length"
+                        "closing a connection: invalid frame length"
                     );
                     return (at, Cut::Refused);
                 }
@@ -173,7 +173,8 @@ impl Cutter<'_> {
                 counters.cnxn_closed_without_zk_server_running += 1;
                 tracing::debug!(
                     remote = %self.remote,
-                    "closing a connection: there is no leader, or the leader takes no clients"
+                    "closing a connection: there is no leader, or the leader does not accept \
+                     clients"
                 );
                 return false;
             }
@@ -194,7 +195,7 @@ impl Cutter<'_> {
                 counters.large_requests_rejected += 1;
                 tracing::warn!(
                     remote = %self.remote, size = frame.len(),
-                    "closing a connection: large requests take too much memory"
+                    "closing a connection: large requests use too much memory"
                 );
                 false
             }

@@ -80,7 +80,9 @@ impl Handshakes {
 
     fn refused(&self, remote: SocketAddr, error: &io::Error) {
         if error.kind() == io::ErrorKind::UnexpectedEof {
-            return tracing::debug!(%remote, "a client left during its handshake"); // as probes do
+            return tracing::debug!(
+                %remote, "a client disconnected during its handshake"
+            ); // as probes do
         }
         if let Some(more) = lock(&self.log).speak() {
             tracing::warn!(more, %remote, "refused a client at the TLS port: {}", cause(error));
@@ -200,7 +202,7 @@ async fn accept(tls: &tls::Server, stream: TcpStream, remote: SocketAddr) -> io:
         if Word::parse(&word).is_some() {
             let _ = stream.try_write(ONLY_TLS); // a person or a script reads it
         }
-        return Err(io::Error::new(io::ErrorKind::InvalidData, "it speaks plain text"));
+        return Err(io::Error::new(io::ErrorKind::InvalidData, "the client sent plaintext"));
     }
     Ok(Stream::Tls(Box::new(tls.accept(stream, remote.ip()).await?)))
 }
@@ -217,9 +219,9 @@ fn cause(error: &io::Error) -> String {
     let tls = error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>());
     match tls {
         Some(rustls::Error::NoCertificatesPresented) => {
-            "it has no certificate, and ssl.clientAuth asks for one".to_owned()
+            "the client has no certificate, but ssl.clientAuth requires one".to_owned()
         }
-        _ if error.kind() == io::ErrorKind::TimedOut => "its handshake took too long".to_owned(),
+        _ if error.kind() == io::ErrorKind::TimedOut => "the handshake timed out".to_owned(),
         Some(_) | None => error.to_string(),
     }
 }
@@ -228,4 +230,4 @@ fn cause(error: &io::Error) -> String {
 const PATIENCE: Duration = Duration::from_secs(10);
 /// Handshakes under way, if the configuration has no limit. Together they take less than 256 MiB.
 const HANDSHAKES_MAX: usize = 4096;
-const ONLY_TLS: &[u8] = b"This port takes only TLS.\n";
+const ONLY_TLS: &[u8] = b"This port accepts only TLS.\n";

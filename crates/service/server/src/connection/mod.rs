@@ -232,7 +232,7 @@ impl ConnectionTask {
             let counters = &mut lock(&self.worker.counters).metrics.counters;
             counters.sessionless_connections_expired += 1;
         }
-        tracing::debug!(remote = %self.remote, %session, "closing a connection that is silent");
+        tracing::debug!(remote = %self.remote, %session, "closing an idle connection");
     }
 }
 

@@ -84,7 +84,7 @@ impl Reader {
             let mut work = pin!(converse(client, requests, bytes, replies));
             std::future::poll_fn(|cx| {
                 let ended = Pin::new(&mut *task).poll(cx).is_ready();
-                assert!(!ended, "the connection goes on");
+                assert!(!ended, "the connection stays open");
                 work.as_mut().poll(cx)
             })
             .await

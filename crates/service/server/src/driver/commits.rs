@@ -153,5 +153,5 @@ impl Driver {
 }
 
 /// Why an observer that keeps no state ends when it becomes a voter.
-const NEEDS_DISK: &str = "this server is to vote from now on, and has kept nothing on its disk as an \
-                          observer (syncEnabled=false): start it again";
+const NEEDS_DISK: &str = "this server has become a voter, but stored nothing on disk as an \
+                          observer (syncEnabled=false): restart it";

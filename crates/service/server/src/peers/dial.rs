@@ -39,7 +39,7 @@ pub(super) async fn run(
         Ok(result) => result,
         Err(_) => {
             let after_ms = home.settings.connect_timeout.as_millis();
-            Err(format!("no answer from {} in {after_ms} ms", to.join(", ")))
+            Err(format!("no response from {} within {after_ms} ms", to.join(", ")))
         }
     };
     match made {
@@ -97,7 +97,7 @@ pub(super) async fn resolve(address: &str) -> Result<Vec<SocketAddr>, String> {
         return Ok(vec![known]);
     }
     let parts = address.rsplit_once(':').and_then(|(host, port)| Some((host, port.parse().ok()?)));
-    let (host, port): (_, u16) = parts.ok_or_else(|| format!("{address}: there is no port"))?;
+    let (host, port): (_, u16) = parts.ok_or_else(|| format!("{address}: the port is missing"))?;
     let name = (base::resolvable_host(host).to_owned(), port);
     // The system's look-up blocks.
     let found = spawn_blocking(move || look_up(name)).await;

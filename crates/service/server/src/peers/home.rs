@@ -108,7 +108,7 @@ impl Home {
     /// Logs that another member has refused this one, or would if it had something to show.
     pub(super) fn login_failed(&self, remote: SocketAddr, error: &io::Error) {
         if let Some(more) = lock(&self.failures).speak() {
-            tracing::warn!(more, %remote, %error, "cannot log in at another member");
+            tracing::warn!(more, %remote, %error, "cannot authenticate to another member");
         }
     }
 

@@ -112,7 +112,7 @@ impl Link {
             outgoing.mark(Instant::now());
         }
         if let Err(size) = pushed {
-            let reason = format!("{size} bytes wait to be sent: the other side is too slow");
+            let reason = format!("{size} bytes are waiting to be sent: the peer is too slow");
             return self.fail_locked(&mut state, reason);
         }
         wake(&mut state);

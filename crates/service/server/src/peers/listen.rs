@@ -60,7 +60,9 @@ impl Listening {
                 Ok((stream, remote)) => {
                     let remote = canonical(remote);
                     if let Err(error) = self.take_in(stream, remote, &mut quiet) {
-                        tracing::debug!(%remote, %error, "a peer was gone before it was accepted");
+                        tracing::debug!(
+                            %remote, %error, "a peer disconnected before it was accepted"
+                        );
                     }
                 }
                 Err(error) => accept_failed(&error, &mut quiet).await,
@@ -71,7 +73,9 @@ impl Listening {
     fn take_in(&self, stream: TcpStream, remote: SocketAddr, quiet: &mut Quiet) -> io::Result<()> {
         let Some(seat) = Seat::take(&self.home, self.number) else {
             if let Some(more) = quiet.speak() {
-                tracing::warn!(more, %remote, "too many connections to a port for members");
+                tracing::warn!(
+                    more, %remote, "too many connections to the quorum or election port"
+                );
             }
             return Ok(());
         };
@@ -126,7 +130,7 @@ impl Accepted {
             }
             // As those do that only look whether somebody listens.
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
-                tracing::debug!(%remote, "a connection ended before it had begun");
+                tracing::debug!(%remote, "a connection closed during its handshake");
             }
             Err(error) => {
                 if let Some(more) = lock(&home.refusals).speak() {
@@ -153,7 +157,7 @@ async fn accept_failed(error: &io::Error, quiet: &mut Quiet) {
     }
     if let Some(more) = quiet.speak() {
         tracing::error!(
-            more, %error, "cannot accept a member's connection; is the limit of open files too low?"
+            more, %error, "cannot accept a member's connection; is the open file limit too low?"
         );
     }
     tokio::time::sleep(BACK_OFF).await;
@@ -175,7 +179,7 @@ async fn bind_all(addresses: &Addresses) -> Result<Vec<TcpListener>, String> {
             match bind(one) {
                 Ok(listener) => listeners.push(listener),
                 Err(error) if error.kind() == io::ErrorKind::AddrInUse => {
-                    return Err(format!("{one}: {error}: does another server run on it?"));
+                    return Err(format!("{one}: {error}: is another server using it?"));
                 }
                 Err(error) => missing.push(format!("{one}: {error}")),
             }
@@ -185,7 +189,7 @@ async fn bind_all(addresses: &Addresses) -> Result<Vec<TcpListener>, String> {
         return Err(missing.join("; "));
     }
     for reason in missing {
-        tracing::warn!(reason, "an address for other members cannot be listened to");
+        tracing::warn!(reason, "cannot listen on a quorum or election address");
     }
     Ok(listeners)
 }

@@ -195,9 +195,9 @@ async fn opening(line: &mut impl Line, unread: &mut Vec<u8>) -> io::Result<Vec<u
     }
 }
 
-const NOT_ANSWERED: &str =
-    "it closes the connection during the login: is quorum.auth.enableSasl true there?";
-const NO_PROOF: &str = "no Kerberos ticket yet: does the Kerberos server answer?";
+const NOT_ANSWERED: &str = "the peer closed the connection during authentication: does it have \
+     quorum.auth.enableSasl=true?";
+const NO_PROOF: &str = "no Kerberos ticket yet: is the KDC reachable?";
 /// How long a login waits for a ticket: less than `cnxTimeout`, so that the log says what is missing.
 /// A later login finds the ticket if it has come meanwhile.
 const PROOF_WAIT_MAX: Duration = Duration::from_secs(3);

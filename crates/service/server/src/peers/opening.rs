@@ -86,8 +86,8 @@ async fn accept_tls(tls: &PeerTls, stream: TcpStream, remote: IpAddr) -> io::Res
 }
 
 fn plain_text() -> io::Error {
-    let cause = "it speaks plain text, and this server accepts only TLS: set sslQuorum=true there, \
-                 or portUnification=true here while the ensemble changes";
+    let cause = "the peer sent plaintext, but this server accepts only TLS: set sslQuorum=true on \
+                 the peer, or portUnification=true here during the transition";
     io::Error::new(io::ErrorKind::InvalidData, cause)
 }
 

@@ -290,7 +290,7 @@ impl Task {
             }
         };
         if timeout(CLOSE_MAX, all).await.is_err() {
-            tracing::debug!(link = self.link.id.0, "closed a link before all was taken");
+            tracing::debug!(link = self.link.id.0, "closed a link before all data was sent");
         }
     }
 

@@ -152,7 +152,7 @@ pub(super) async fn listen(listening: &Listening) -> Result<(), String> {
         tracing::warn!("{warning}");
     }
     let is_encrypted = !options.keys.is_empty();
-    tracing::info!(address = %port.address(), is_encrypted, "listening for datagrams of members");
+    tracing::info!(address = %port.address(), is_encrypted, "listening for datagrams from members");
     let was_read = Arc::new(Notify::new());
     let udp = Udp {
         channel,
@@ -200,9 +200,11 @@ async fn follow(keys: Keyring) {
         let keys = keys.clone();
         let Ok(read) = spawn_blocking(move || keys.reload()).await else { return };
         match &read {
-            Ok(true) => tracing::info!("the keys for datagrams have changed"),
+            Ok(true) => tracing::info!("reloaded the datagram keys"),
             Err(error) if !has_failed => {
-                tracing::warn!(%error, "quorate.totem.keyFile is no good: the keys stay");
+                tracing::warn!(
+                    %error, "quorate.totem.keyFile is invalid: keeping the current keys"
+                );
             }
             Ok(false) | Err(_) => {}
         }
@@ -215,5 +217,5 @@ const KEYS_EVERY: Duration = Duration::from_secs(1);
 /// How often the log repeats that datagrams cannot be sent to a member.
 const REMIND_EVERY: Duration = Duration::from_secs(60);
 const FITS: &str = "an engine sends no datagram that UDP cannot carry";
-const STRANGERS: &str = "datagrams with another key or of another cluster were dropped: compare \
+const STRANGERS: &str = "dropped datagrams with another key or from another cluster: compare \
                          quorate.totem.keyFile and quorate.cluster";

@@ -37,25 +37,28 @@ pub(super) fn restore(
         requests += writer.requests;
         let Writer { session, plan, troubles, .. } = writer;
         if outcome == Err(Lost) {
-            tracing::warn!("the restore has lost its leader: it compares again with the next one");
-            "its leader was lost again and again".clone_into(&mut reason);
+            tracing::warn!(
+                "the leader was lost during the restore: comparing again with the next leader"
+            );
+            "the leader was lost repeatedly".clone_into(&mut reason);
             continue;
         }
         session.close();
         let obstacles = plan.obstacles();
         if obstacles.counters > 0 {
             let nodes = obstacles.counters;
-            tracing::warn!(nodes, "sequential names go on below those of the snapshot");
+            tracing::warn!(nodes, "new sequential nodes will sort before those of the snapshot");
         }
         match (troubles.first(), &obstacles.in_the_way) {
             (None, None) => return Ok(requests),
             (None, Some(path)) => {
-                reason = format!("{path}: an ephemeral node is in its way until its session ends");
+                reason =
+                    format!("{path}: an ephemeral node occupies this path until its session ends");
                 break;
             }
             (Some(first), _) if troubles.len() == 1 => reason = first.to_string(),
             (Some(first), _) => {
-                reason = format!("{} nodes were refused, first {first}", troubles.len())
+                reason = format!("{} nodes were refused, starting with {first}", troubles.len())
             }
         }
         // What others have changed meanwhile may be well at the next comparison.
@@ -202,10 +205,9 @@ impl fmt::Display for Trouble {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Trouble { path, err } = self;
         match ErrorCode::from_number(*err) {
-            Some(ErrorCode::InvalidAcl) => write!(
-                f,
-                "{path}: the leader does not know the scheme of an identity in its access list"
-            ),
+            Some(ErrorCode::InvalidAcl) => {
+                write!(f, "{path}: the leader does not know the scheme of an identity in its ACL")
+            }
             Some(code) => write!(f, "{path}: {code:?}"),
             None => write!(f, "{path}: error {err}"),
         }

@@ -13,7 +13,7 @@ use storage::{Compression, Error, SnapshotItem, SnapshotReader, StdDisk};
 pub(super) fn check(file: &Path, compression: Compression) -> Result<(), RestoreError> {
     let bad = |error: Error| {
         if let Error::Corrupt { offset, damage, .. } = error {
-            return RestoreError::Bad(format!("damaged or cut short: {damage} at byte {offset}"));
+            return RestoreError::Bad(format!("damaged or truncated: {damage} at byte {offset}"));
         }
         super::bad(file, error.to_string())
     };

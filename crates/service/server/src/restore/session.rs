@@ -63,7 +63,8 @@ impl Session {
             }
             thread::sleep(LOOK_EVERY);
         }
-        let reason = if service.is_stopping() { "this server stops" } else { "there is no leader" };
+        let reason =
+            if service.is_stopping() { "this server is stopping" } else { "there is no leader" };
         Err(RestoreError::Incomplete(reason.to_owned()))
     }
 

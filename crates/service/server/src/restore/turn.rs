@@ -29,7 +29,7 @@ pub(super) fn wait(service: &Service, session: &mut Session, name: &Bytes) -> Re
             Some(ErrorCode::EphemeralOnLocalSession) => return Ok(()),
             Some(ErrorCode::NodeExists) => {}
             Some(code) => {
-                tracing::warn!(?code, "{NODE} cannot be made");
+                tracing::warn!(?code, "cannot create {NODE}");
                 return Err(Lost);
             }
         }
@@ -42,9 +42,7 @@ pub(super) fn wait(service: &Service, session: &mut Session, name: &Bytes) -> Re
             continue;
         }
         if !std::mem::replace(&mut has_said, true) {
-            tracing::info!(
-                "another restore is under way in the ensemble, and this one waits for it"
-            );
+            tracing::info!("waiting for another restore that is in progress in the ensemble");
         }
         thread::sleep(LOOK_EVERY);
     }

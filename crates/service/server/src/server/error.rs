@@ -27,9 +27,9 @@ pub enum StartError {
     /// The ensemble has removed this server. If it started with its old list of servers, it and
     /// others that were removed as well might take themselves for the ensemble.
     #[error(
-        "{}: this server is {me}, and by the configuration {version} the servers are {servers}: it \
-         has been removed. Remove that file to start it as one that joins: the command line must \
-         list the servers as they are now, and this one",
+        "{}: this server is {me}, but configuration {version} lists the servers {servers}: it was \
+         removed. To start it as a joining server, delete that file and list the current servers \
+         and this one on the command line",
         path.display()
     )]
     Removed {
@@ -63,7 +63,7 @@ pub enum StartError {
     #[error("Kerberos: {0}")]
     Kerberos(String),
     /// The system gives no threads or no randomness.
-    #[error("the system refuses what a server needs: {0}")]
+    #[error("cannot get a system resource that the server needs: {0}")]
     System(io::Error),
 }
 

@@ -100,7 +100,7 @@ fn who_does_not_belong_at_the_port_is_told_so_at_once() {
     let (authority, stranger) = (Authority::new(), Authority::new());
     let running = start(&authority, &[SECOND_PORT]);
     let address = secure_address(&running);
-    assert_eq!(word(address, b"ruok"), "This port takes only TLS.\n");
+    assert_eq!(word(address, b"ruok"), "This port accepts only TLS.\n");
     let mut plain = Client::dial(address);
     assert!(plain.handshake(0, &[0; 16]).is_none());
     let without = Options { key_store: None, ..authority.options("client") };

@@ -111,7 +111,7 @@ pub fn read_journal<D: Disk>(
     if let Some(oldest) = segments.first()
         && state.first() > state.checkpoint_at().next()
     {
-        let why = "no checkpoint covers what it held";
+        let why = "no checkpoint covers its entries";
         let number = oldest.number.saturating_sub(1);
         return Err(Refusal::Missing { dir: dir.to_owned(), number, why }.into());
     }
@@ -194,7 +194,7 @@ impl<F: DiskFile> Pass<'_, F> {
         let is_possible = match record {
             Record::Mark { durable } => durable <= offset,
             Record::Successor { number: next } => {
-                let why = "the segment before it says that it was there";
+                let why = "the previous segment refers to it";
                 let dir = path.parent().unwrap_or(path).to_owned();
                 return Err(Refusal::Missing { dir, number: next, why }.into());
             }

@@ -46,7 +46,7 @@ pub fn list_segments<D: Disk>(disk: &D, dir: &Path) -> Result<Vec<Segment>, Erro
         }
         if before.number + 1 != after.number {
             let (dir, number) = (dir.to_owned(), before.number + 1);
-            let why = "there are segments before and after it";
+            let why = "segments before and after it exist";
             return Err(Refusal::Missing { dir, number, why }.into());
         }
     }

@@ -11,9 +11,10 @@ use std::path::PathBuf;
 pub enum Refusal {
     /// Damage that no crash of a writer can explain.
     #[error(
-        "{}: {damage} at byte {offset}{}; recovery refuses to skip what may have been acknowledged: \
-         restore the directory from a backup, or take this member out of its ensemble and let it \
-         join anew with an empty directory", path.display(), behind(*after)
+        "{}: {damage} at byte {offset}{}; recovery refuses to skip what may have been \
+         acknowledged: restore the directory from a backup, or remove this member from its \
+         ensemble and let it rejoin with an empty directory",
+        path.display(), behind(*after)
     )]
     Corrupt {
         /// The segment.
@@ -27,8 +28,9 @@ pub enum Refusal {
     },
     /// A later version has written it.
     #[error(
-        "{}: journal format {version}, this version knows {FORMAT_VERSION}: start the version that \
-         wrote it, or a later one", path.display()
+        "{}: journal format {version}, but this release supports {FORMAT_VERSION}: start the \
+         release that wrote it, or a later one",
+        path.display()
     )]
     /// A later version of Quorate has written it.
     Version {
@@ -39,8 +41,9 @@ pub enum Refusal {
     },
     /// Another member's.
     #[error(
-        "{}: belongs to member {found} of another directory or cluster, this is member {expected}: \
-         correct dataDir or myid, and never give a member the files of another", path.display()
+        "{}: belongs to member {found} of another directory or cluster, but this is member \
+         {expected}: correct dataDir or myid, and never give a member another member's files",
+        path.display()
     )]
     /// It belongs to another member.
     Foreign {
@@ -52,7 +55,9 @@ pub enum Refusal {
         expected: u64,
     },
     /// The number in the header is not the one in the file's name.
-    #[error("{}: is segment {number} by its header: give it its name back", path.display())]
+    #[error(
+        "{}: its header says that it is segment {number}: restore its original name", path.display()
+    )]
     Misnamed {
         /// The segment.
         path: PathBuf,
@@ -61,7 +66,7 @@ pub enum Refusal {
     },
     /// Two files have one number.
     #[error(
-        "{} and {}: two segments of one number: move the one away that does not belong there",
+        "{} and {}: two segments have the same number: move away the one that does not belong here",
         first.display(), second.display()
     )]
     /// Two files have the same number.
@@ -73,8 +78,9 @@ pub enum Refusal {
     },
     /// A segment is not there, and what it held is needed.
     #[error(
-        "{}: missing ({why}); restore it, or take this member out of its ensemble and let it join \
-         anew with an empty directory", dir.join(segment_name(*number)).display()
+        "{}: missing ({why}); restore it, or remove this member from its ensemble and let it \
+         rejoin with an empty directory",
+        dir.join(segment_name(*number)).display()
     )]
     /// A segment is missing whose records are needed.
     Missing {

@@ -182,7 +182,7 @@ impl<D: Disk> Journal<D> {
     /// # Panics
     /// If a job is under way.
     pub fn commit(&mut self) -> Result<Lsn, Error> {
-        assert!(self.syncing.is_none(), "the sync under way ends first");
+        assert!(self.syncing.is_none(), "the sync in progress ends first");
         self.guarded(Journal::sync_all)?;
         Ok(self.durable)
     }

@@ -28,10 +28,10 @@ pub enum LockError {
     #[error("{}: missing, and automatic creation is off: create it or correct dataDir", .0.display())]
     Missing(PathBuf),
     /// It cannot be made.
-    #[error("{0}: check dataDir and who may write there")]
+    #[error("{0}: check dataDir and its write permissions")]
     Unmade(#[from] crate::Error),
     /// It cannot be used.
-    #[error("{}: {source}: check dataDir and who may write there", path.display())]
+    #[error("{}: {source}: check dataDir and its write permissions", path.display())]
     Unusable {
         /// The directory or the lock file.
         path: PathBuf,

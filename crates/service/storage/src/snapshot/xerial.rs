@@ -79,7 +79,7 @@ impl<R: BufRead> Decompressor<R> {
     pub(super) fn new(mut input: R) -> io::Result<Decompressor<R>> {
         let mut magic = [0; MAGIC.len()];
         input.read_exact(&mut magic)?;
-        check(magic == MAGIC, "no snappy-java stream")?;
+        check(magic == MAGIC, "not a snappy-java stream")?;
         read_versions(&mut input)?;
         Ok(Decompressor {
             input,
@@ -110,9 +110,9 @@ impl<R: BufRead> Decompressor<R> {
         self.compressed.clear();
         // Grows with what is there, whatever the length claims.
         (&mut self.input).take(len).read_to_end(&mut self.compressed)?;
-        check(self.compressed.len() as u64 == len, "a block is cut short")?;
+        check(self.compressed.len() as u64 == len, "a block is truncated")?;
         let size = snap::raw::decompress_len(&self.compressed)?;
-        check(size <= EXPANSION_MAX * self.compressed.len(), "a block's size is impossible")?;
+        check(size <= EXPANSION_MAX * self.compressed.len(), "a block's size is invalid")?;
         self.block.resize(size, 0);
         let size = self.decoder.decompress(&self.compressed, &mut self.block)?;
         self.block.truncate(size);
@@ -139,7 +139,7 @@ fn read_versions(input: &mut impl Read) -> io::Result<()> {
     let mut versions = [0; 8];
     input.read_exact(&mut versions)?;
     let [.., a, b, c, d] = versions;
-    check(i32::from_be_bytes([a, b, c, d]) <= VERSION, "a newer snappy-java stream")
+    check(i32::from_be_bytes([a, b, c, d]) <= VERSION, "an unsupported snappy-java version")
 }
 
 fn check(good: bool, what: &'static str) -> io::Result<()> {

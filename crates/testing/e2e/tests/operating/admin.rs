@@ -231,7 +231,7 @@ fn members_answer_as_zookeepers_do() -> Result<()> {
     let ready = ask(admin[2], "GET", "/readyz", "", &[])?;
     assert_eq!(
         (ready.status, &*ready.body),
-        (200, &b"clients are served; server state: observer\n"[..])
+        (200, &b"serving clients; server state: observer\n"[..])
     );
     // Without a quorum the process still works, and says that it serves nobody.
     ensemble.stop(1)?;

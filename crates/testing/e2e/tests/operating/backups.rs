@@ -167,7 +167,7 @@ fn comes_from_a_journal(kind: &Kind) -> Result<()> {
     starts_from(&backup("time", &["--at", &time.to_string()])?, Kind::QUORATE, &before)?;
     for at in ["0x7fffffff00000000", "2001-01-01T00:00:00Z"] {
         let refusal = backup("never", &["--at", at]).err().context(at)?.to_string();
-        ensure!(refusal.contains("do not lead to that moment"), "{refusal}");
+        ensure!(refusal.contains("do not cover that point in time"), "{refusal}");
     }
     // A follower may answer before its own disk has the entry.
     let (latest, mut attempts) = (see(address)?, 0..);
@@ -333,11 +333,11 @@ fn what_is_no_whole_backup_is_refused() -> Result<()> {
     let arguments = [&cut, Path::new("--data-dir"), &data];
     let refused = try_run("restore", &arguments, "")?;
     let text = String::from_utf8_lossy(&refused.stderr);
-    ensure!(!refused.status.success() && text.contains("damaged or cut short"), "{text}");
+    ensure!(!refused.status.success() && text.contains("damaged or truncated"), "{text}");
     ensure!(!data.exists(), "something was made of a bad backup");
     let taken = try_run("backup", &["--server", &hosts, &whole.to_string_lossy()], "")?;
     let text = String::from_utf8_lossy(&taken.stderr);
-    ensure!(!taken.status.success() && text.contains("is there already"), "{text}");
+    ensure!(!taken.status.success() && text.contains("already exists"), "{text}");
     Ok(())
 }
 

@@ -86,7 +86,7 @@ fn a_restart_of_all_with_another_setting_loses_no_write() -> Result<()> {
             ensemble.configure(n, "enforceQuota=true");
         }
         ensemble.start_all()?;
-        wait_for_log(&ensemble, 0, "now in force").await?;
+        wait_for_log(&ensemble, 0, "now in effect").await?;
         enforce_the_quota(&ensemble, 10).await
     })
 }

@@ -33,7 +33,7 @@ fn a_check_reads_every_file_and_changes_nothing() -> Result<()> {
     ensure!(!dir.join("data").exists());
     for (setting, cause) in [
         ("tickTime=x", "tickTime"),
-        ("ssl.keyStore.location=ca.crt,tls.key", "belongs to its private key"),
+        ("ssl.keyStore.location=ca.crt,tls.key", "matches its private key"),
         ("ssl.trustStore.location=missing.jks", "missing.jks"),
         ("java.security.auth.login.config=tokens", "tokens"),
         ("quorate.http.tokenFile=missing", "the token file missing"),

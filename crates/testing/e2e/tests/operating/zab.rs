@@ -107,7 +107,7 @@ fn a_member_of_another_ensemble_at_a_reused_address_is_refused() -> Result<()> {
     ours.replace_disk(2)?;
     move_data(&theirs.data_directory(2), &ours.data_directory(2))?;
     (0..3).try_for_each(|n| ours.start(n))?;
-    (0..3).try_for_each(|n| ours.wait_for_log(n, "it belongs to ensemble"))?;
+    (0..3).try_for_each(|n| ours.wait_for_log(n, "the peer belongs to ensemble"))?;
     (0..2).try_for_each(|n| ours.wait_for(n))?;
     ensure!(raw::word(ours.address(2), "srvr")?.contains("not currently serving"));
     ours.stop(2)?;

@@ -151,8 +151,8 @@ fn an_agent_with_tls_requires_a_client_certificate() -> Result<()> {
     let agent = Daemon::agent(dir, &format!("{own} --tls-client-ca ca.crt --token-file tokens"))?;
     let members = format!("agent members --token-file tokens --http {}", agent.1);
     ensure!(run(dir, &format!("{members} {own} --tls-ca ca.crt"))? == Ok(()));
-    is_refused(dir, &members, "no agent answers")?;
-    is_refused(dir, &format!("{members} --tls-ca ca.crt"), "no agent answers")?;
+    is_refused(dir, &members, "no agent responds")?;
+    is_refused(dir, &format!("{members} --tls-ca ca.crt"), "no agent responds")?;
     is_refused(dir, "agent --tls-cert tls.crt", "it has no private key")?;
     is_refused(dir, "agent --token-file missing", "the token file missing")
 }
@@ -167,7 +167,7 @@ fn a_backup_comes_over_https_with_a_token() -> Result<()> {
     ])?;
     create(server.address(), "/kept")?;
     let backup = format!("backup file --admin https://{admin}");
-    is_refused(dir, &format!("{backup} --tls-ca tls.key"), "no trusted certificate")?;
+    is_refused(dir, &format!("{backup} --tls-ca tls.key"), "no usable trusted certificate")?;
     is_refused(dir, &format!("{backup} --tls-ca ca.crt"), "--token-file")?;
     ensure!(run(dir, &format!("{backup} --tls-ca ca.crt --token-file tokens"))? == Ok(()));
     ensure!(fs::read(dir.join("file"))?.windows(5).any(|bytes| bytes == b"/kept"));

@@ -62,9 +62,9 @@ fn a_client_is_served_if_the_responder_calls_its_certificate_good() {
         Some("the certificate CN=2 was revoked at 2026-02-03T04:05:06Z (KeyCompromise)"),
     );
     check(&responder.sign(3, "/").unwrap(), Some("it does not know the certificate"));
-    check(&responder.sign(5, "/expired").unwrap(), Some("has expired at 2026-01-02T04:04:05Z"));
+    check(&responder.sign(5, "/expired").unwrap(), Some("expired at 2026-01-02T04:04:05Z"));
     let gone = responder.sign_for(1, &format!("http://127.0.0.1:{}/", free_port().unwrap()));
-    check(&gone.unwrap(), Some("does not answer: Connection refused"));
+    check(&gone.unwrap(), Some("does not respond: Connection refused"));
 }
 
 /// Three members that ask about each other.

@@ -108,7 +108,7 @@ fn clients_of_others_log_in() -> Result<()> {
     let server = Server::start(Kind::QUORATE, with_jaas(file.path(), &[provider]))?;
     ensure!(kazoo(server.address(), "bob", "secret")? == "zookeeper");
     ensure!(kazoo(server.address(), "bob", "guess")? == "AuthFailedError");
-    ensure!(server.log_tail().contains("wrong password of user"), "{}", server.log_tail());
+    ensure!(server.log_tail().contains("wrong password for user"), "{}", server.log_tail());
     let told = java(server.address(), file.path())?;
     ensure!(told.contains("sasl: bob"), "{told}");
     Ok(())
@@ -215,6 +215,6 @@ fn a_member_with_another_password_stays_outside() -> Result<()> {
     ensemble.wait_for(1)?;
     create(&mut supervisor(ensemble.address(0))?, "/x", "")?;
     let log = fs::read_to_string(ensemble.log_path(0))?;
-    ensure!(log.contains("wrong password of user \"member\""), "{log}");
+    ensure!(log.contains("wrong password for user \"member\""), "{log}");
     Ok(())
 }

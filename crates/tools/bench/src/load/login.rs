@@ -46,7 +46,7 @@ impl Exchange {
         };
         let length = usize::try_from(i32::from_be_bytes(*length)).unwrap_or(usize::MAX);
         if length > FRAME_SIZE_MAX {
-            return Err("the server's answer to the login cannot be read".to_owned());
+            return Err("the server's authentication response is malformed".to_owned());
         }
         if rest.len() < length {
             return Ok(Next::Wait);
@@ -63,12 +63,13 @@ impl Exchange {
     pub(crate) fn answer(&mut self, frame: &[u8]) -> Result<Next, String> {
         let err = frame.get(12..16).map(|err| i32::from_be_bytes([err[0], err[1], err[2], err[3]]));
         if err != Some(0) {
-            return Err(format!("the server refuses the login: {}", self.client.refusal()));
+            return Err(format!("the server rejected authentication: {}", self.client.refusal()));
         }
         let token = Reader::new(&frame[16..]).buffer().ok().flatten();
         // Java's server says nothing more to a client that has the last word.
-        let token =
-            token.or(self.is_answered.then_some(&[][..])).ok_or("the server has no logins")?;
+        let token = token
+            .or(self.is_answered.then_some(&[][..]))
+            .ok_or("the server does not support SASL")?;
         self.is_answered = true;
         match self.client.step(token).map_err(|error| error.to_string())? {
             Reply::Send(token) => Ok(Next::Send(request(&token))),

@@ -212,7 +212,8 @@ impl Load {
         let has_rate = self.rate.is_none_or(|rate| rate > 0.0);
         let has_time = self.seconds > 0.0 && self.warm_up >= 0.0;
         if !(has_rate && has_time) {
-            return Err("--rate and --seconds must be above 0, --warm-up not below".to_owned());
+            return Err("--rate and --seconds must be above 0, and --warm-up must not be negative"
+                .to_owned());
         }
         if self.kind == Kind::Watch && self.connections < 2 {
             return Err("watch needs 2 connections: one sets, the others watch".to_owned());

@@ -67,7 +67,7 @@ impl Worker<'_> {
         match self.connections[index].state {
             State::Ready | State::Closing => self.reply(index, frame, now),
             State::Opening => self.welcome(index, frame, now),
-            State::LoggingIn | State::Closed => self.lose(index, "bytes out of place"),
+            State::LoggingIn | State::Closed => self.lose(index, "unexpected data"),
         }
     }
 

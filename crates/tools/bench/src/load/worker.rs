@@ -113,7 +113,7 @@ impl<'a> Worker<'a> {
             self.open_all()?;
         }
         tell.send(News::Ready)?;
-        let timing = timing.recv().context("the measurement was given up")?;
+        let timing = timing.recv().context("the measurement was aborted")?;
         self.work(tell, timing)?;
         self.phase = Phase::Draining;
         self.read_answers();
@@ -129,8 +129,8 @@ impl<'a> Worker<'a> {
         while self.connections.iter().any(|c| c.state != State::Ready) {
             if self.now() > limit {
                 let open = self.connections.iter().filter(|c| c.state == State::Ready).count();
-                let why = self.last_error.take().unwrap_or_else(|| "no answer".to_owned());
-                bail!("{open} of {} sessions could be opened: {why}", self.connections.len());
+                let why = self.last_error.take().unwrap_or_else(|| "no response".to_owned());
+                bail!("only {open} of {} sessions could be opened: {why}", self.connections.len());
             }
             self.step(limit)?;
         }
@@ -377,7 +377,7 @@ impl<'a> Worker<'a> {
                 }
             };
             if now.saturating_sub(waiting_since) > timeout {
-                self.lose(index, "no answer within the session time-out");
+                self.lose(index, "no response within the session timeout");
             } else if connection.state == State::Ready
                 && connection.pending.is_empty()
                 && connection.pinged_at.is_none()

@@ -49,7 +49,9 @@ pub(crate) fn read(client: &Client, identity: Option<&str>, dir: &Path) -> Resul
             break;
         }
     }
-    taken.ok_or_else(|| anyhow!("others take snapshots all the time: try again later"))
+    taken.ok_or_else(|| {
+        anyhow!("the server's snapshot rate limit was hit repeatedly: try again later")
+    })
 }
 
 /// Writes the body to a file, and returns the last transaction before the snapshot.
@@ -94,7 +96,7 @@ fn refusal(status: StatusCode, body: &str) -> String {
         }
         StatusCode::SERVICE_UNAVAILABLE => "admin.snapshot.enabled is false on this server",
         StatusCode::INTERNAL_SERVER_ERROR => {
-            "the server cannot take one: see its log, and whether \
+            "the server cannot take a snapshot: see its log, and check whether \
              serializeLastProcessedZxid.enabled is false"
         }
         StatusCode::OK if said.starts_with("Unknown command") => {

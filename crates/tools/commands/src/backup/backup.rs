@@ -48,10 +48,10 @@ pub struct Backup {
 }
 
 const AFTER_HELP: &str = "\
---admin and --from-data give everything. --server reads as a client does: without sessions and
-ephemeral nodes, and containers and nodes with a time to live become ordinary ones.
+--admin and --from-data make a complete backup. --server reads as a client, so the backup has no
+sessions or ephemeral nodes, and container and TTL nodes become persistent nodes.
 
-`quorate restore` brings a backup back. Exit codes: 0 done, 1 failure, 2 usage";
+`quorate restore` restores a backup. Exit codes: 0 done, 1 failure, 2 usage";
 
 pub(crate) fn run(arguments: &Backup) -> Result<()> {
     let is_piped = arguments.file.as_os_str() == "-";
@@ -64,8 +64,8 @@ pub(crate) fn run(arguments: &Backup) -> Result<()> {
     let state = arguments.state(&target)?;
     if !state.is_exact {
         eprintln!(
-            "quorate: the tree changed all the time: what was written just before {} may be there \
-             in part; --from-data gives an exact state",
+            "quorate: the tree kept changing: writes made just before {} may be only partly \
+             included; --from-data gives an exact state",
             state.zxid
         );
     }
@@ -118,8 +118,8 @@ impl Backup {
         let (state, ephemerals) =
             built::build(&nodes, is_exact).context("the tree as it was read")?;
         eprintln!(
-            "quorate: read as a client: {ephemerals} ephemeral nodes and all sessions are left out, \
-             containers and nodes with a time to live are ordinary nodes"
+            "quorate: read as a client: {ephemerals} ephemeral nodes and all sessions are omitted; \
+             container and TTL nodes become persistent nodes"
         );
         Ok(State { partial: subtree::partial(super::chroot_of(servers), &self.path), ..state })
     }

@@ -43,7 +43,7 @@ pub(crate) async fn raise_all(client: &Client, counters: &[Counter]) -> Outcome 
 
 async fn raise(client: &Client, Counter { parent, from, to }: &Counter) -> Result<Outcome> {
     let mut left = usize::try_from(to.saturating_sub(*from)).unwrap_or(0);
-    ensure!(left <= RAISE_MAX, "its counter is {left} behind, and the limit is {RAISE_MAX}");
+    ensure!(left <= RAISE_MAX, "its counter is behind by {left}, and the limit is {RAISE_MAX}");
     let progress = Progress::new("raising a sequence counter", 2 * left as u64);
     let steps: Vec<Step> = (0..left.min(RAISES_AT_ONCE)).flat_map(|_| raising(parent)).collect();
     while left > 0 {

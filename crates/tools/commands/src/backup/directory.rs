@@ -67,7 +67,7 @@ fn of_journal(history: &History<'_, ReadOnly>, moment: Option<Moment>) -> Result
     let tree = (1..JOURNAL_READS_MAX).find_map(|_| read().ok()).map_or_else(read, Ok)?;
     let logs = history.dirs.logs();
     let tree = tree.ok_or_else(|| {
-        anyhow!("{}: the snapshots and the journal do not lead to that moment", logs.display())
+        anyhow!("{}: the snapshots and the journal do not cover that point in time", logs.display())
     })?;
     let (zxid, is_exact) = (tree.last_zxid(), tree.digest_mismatches() == 0);
     Ok(State { tree, zxid, is_exact, partial: None })
@@ -87,7 +87,7 @@ fn replay(disk: &ReadOnly, dirs: &Dirs, at: Zxid) -> Result<State> {
             damage,
             after,
         }))) => bail!(
-            "{}: {damage} at byte {offset}; states up to {after} can be had with --at",
+            "{}: {damage} at byte {offset}; states up to {after} are available with --at",
             path.display()
         ),
         Err(error) => return Err(error.into()),
@@ -104,9 +104,9 @@ fn unreachable(disk: &ReadOnly, logs: &Path, at: Zxid) -> anyhow::Error {
         None => "there are no logs".to_owned(),
         Some((_, last)) if at > last => format!("the last transaction is {last}"),
         Some((first, _)) if at < first => format!("the logs begin with {first}"),
-        Some(_) => "no snapshot from before it, or no such transaction".to_owned(),
+        Some(_) => "no earlier snapshot, or no such transaction".to_owned(),
     };
-    anyhow!("{}: no way to the state after {at}: {text}", logs.display())
+    anyhow!("{}: cannot reconstruct the state after {at}: {text}", logs.display())
 }
 
 /// The last transaction before the first one that is later than `time`.
@@ -115,7 +115,7 @@ fn last_before(disk: &ReadOnly, logs: &Path, time: WallTime) -> Result<Zxid> {
     let begins: Vec<(Zxid, WallTime)> =
         files.iter().filter_map(|file| Some((file.first, first_time(&file.path)?))).collect();
     let Some((oldest, begin)) = begins.first().copied() else {
-        bail!("{}: no logs that say when something was written", logs.display());
+        bail!("{}: no logs with timestamps", logs.display());
     };
     ensure!(
         begin <= time,
@@ -157,7 +157,7 @@ fn locate(disk: &ReadOnly, data: &Path, log: Option<&Path>) -> Result<(EngineKin
         }
         let folders = EngineKind::ALL.map(|engine| engine.capabilities().folder);
         let has_data = folders.iter().any(|folder| root.join(folder).join(VERSION_DIR).is_dir());
-        ensure!(has_data, "{}: no data directory: there is no {VERSION_DIR} in it", dir.display());
+        ensure!(has_data, "{}: not a data directory: it has no {VERSION_DIR}", dir.display());
         Ok(root)
     };
     let data = root(data)?;
@@ -171,7 +171,7 @@ fn locate(disk: &ReadOnly, data: &Path, log: Option<&Path>) -> Result<(EngineKin
     match named.filter(|engine| *engine != EngineKind::Zab) {
         Some(engine) => Ok((engine, dirs)),
         None => {
-            bail!("{}: a journal of an unknown engine: name the dataDir", dirs.logs().display())
+            bail!("{}: a journal of an unknown engine: specify the dataDir", dirs.logs().display())
         }
     }
 }

@@ -22,7 +22,7 @@ pub(crate) fn install(state: &State, data: &Path, log: Option<&Path>) -> Result<
         let is_empty = !dir.exists() || StdDisk.list(&dir)?.is_empty();
         ensure!(
             is_empty,
-            "{}: has a database: choose an empty directory, or move this one away",
+            "{}: already contains a database: choose an empty directory, or move this one away",
             dir.display()
         );
     }

@@ -48,7 +48,7 @@ pub(crate) async fn read_at_once(client: &Client, top: &str) -> Result<(Nodes, b
     };
     let mut nodes = read(client, top).await?;
     if nodes.is_empty() {
-        bail!("{top}: there is no such node");
+        bail!("{top}: no such node");
     }
     let mut is_exact = false;
     if let Some(watch) = &mut watch {
@@ -198,7 +198,7 @@ async fn read_acl(call: Call<(Vec<Acl>, Stat)>, path: &str) -> Result<Option<Vec
     let Some((acl, _)) = found(call.await, path)? else { return Ok(None) };
     if acl.iter().any(is_hidden) {
         bail!(
-            "{path}: the server hides the hashes of its access list: give the identity of an \
+            "{path}: the server hides the hashes in this node's ACL: give the identity of an \
              administrator of the node in --auth-file"
         );
     }

@@ -36,8 +36,8 @@ impl Moment {
     }
 }
 
-const EXPECTED: &str = "expected a zxid as 0x1a00000003, a time as 2026-12-24T18:00:00Z, or a local \
-                        time as 2026-12-24T18:00:00";
+const EXPECTED: &str = "expected a zxid such as 0x1a00000003, a time such as 2026-12-24T18:00:00Z, \
+                        or a local time such as 2026-12-24T18:00:00";
 
 /// A time as people and `--at` read it.
 pub(crate) fn show(time: WallTime) -> String {

@@ -40,10 +40,10 @@ impl Way {
     /// If a path is not valid, or is the servers' own.
     pub(crate) fn new(from: &str, to: &str) -> Result<Way> {
         for path in [from, to] {
-            ensure!(validate_path(path).is_ok(), "{path:?} is no valid path");
+            ensure!(validate_path(path).is_ok(), "{path:?} is not a valid path");
             ensure!(
                 !is_below(path, SERVERS_OWN),
-                "{path}: is the servers' own, no client may write it"
+                "{path}: reserved for the servers; clients may not write it"
             );
         }
         Ok(Way { from: from.to_owned(), to: to.to_owned() })
@@ -82,11 +82,7 @@ impl Plan {
         missing: &[String],
         may_delete: bool,
     ) -> Result<Plan> {
-        ensure!(
-            state.tree.find(&way.from).is_some(),
-            "{}: there is no such node in the backup",
-            way.from
-        );
+        ensure!(state.tree.find(&way.from).is_some(), "{}: no such node in the backup", way.from);
         let mut plan =
             Plan { steps: missing.iter().map(|path| empty(path)).collect(), ..Plan::default() };
         let (mut wanted, mut lists, mut outcome) = (BTreeSet::new(), Vec::new(), Ok(()));
@@ -112,8 +108,8 @@ impl Plan {
         }) {}
         if let Err(path) = outcome {
             bail!(
-                "{path}: is an ephemeral node now, in the way of an ordinary one: its session must \
-                   end before"
+                "{path}: an ephemeral node occupies the path of a persistent one: its session must \
+                 end first"
             );
         }
         // In the order of paths, in which parents come before their children.
@@ -213,7 +209,7 @@ impl fmt::Display for Line<'_> {
         match self.0 {
             Step::Create { path, .. } => write!(f, "create {path}"),
             Step::Set { path, .. } => write!(f, "change {path}"),
-            Step::SetAcl { path, .. } => write!(f, "change {path} (access list)"),
+            Step::SetAcl { path, .. } => write!(f, "change {path} (ACL)"),
             Step::Delete { path, .. } => write!(f, "delete {path}"),
         }
     }

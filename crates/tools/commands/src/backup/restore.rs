@@ -52,8 +52,8 @@ pub struct Restore {
 }
 
 const AFTER_HELP: &str = "\
-In a running ensemble data, ACLs and the order of sequential nodes come back. Ephemeral nodes,
-versions and times do not, and ephemeral nodes that are there stay.
+In a running ensemble, data, ACLs and the order of sequential nodes are restored. Ephemeral nodes,
+versions and timestamps are not, and existing ephemeral nodes are kept.
 
 Exit codes: 0 done, 1 failure, 2 usage";
 
@@ -88,7 +88,7 @@ pub(crate) fn run(arguments: &Restore) -> Result<()> {
         for Counter { parent, to, .. } in &plan.counters {
             writeln!(out, "change {parent} (sequence counter, to {to})")?;
         }
-        writeln!(out, "{}; nothing was changed: --yes does it", sums(&plan))?;
+        writeln!(out, "{}; nothing was changed: pass --yes to apply", sums(&plan))?;
         Ok(())
     })
 }
@@ -146,16 +146,18 @@ async fn carry_out(
             apply(client, &plan.steps, &progress).await?
         };
         if plan.steps.is_empty() && outcome == Outcome::Done {
-            println!("{}: is as in the backup", way.to());
+            println!("{}: matches the backup", way.to());
             return Ok(());
         }
         if outcome == Outcome::Again {
-            eprintln!("quorate: interrupted, or changed by others meanwhile: comparing again");
+            eprintln!(
+                "quorate: interrupted, or changed by other clients meanwhile: comparing again"
+            );
         }
         plan = compare(client, state, way, options).await?;
     }
     bail!(
-        "{}: others change it all the time; {} left: stop them, and run this again",
+        "{}: other clients keep changing it; {} left: stop them, and run this again",
         way.to(),
         sums(&plan)
     )
@@ -165,10 +167,10 @@ fn sums(plan: &Plan) -> String {
     let [create, change, delete] = plan.sums();
     let mut text = format!("{create} to create, {change} to change, {delete} to delete");
     if plan.lost_ephemerals > 0 {
-        text += &format!("; {} ephemeral nodes cannot come back", plan.lost_ephemerals);
+        text += &format!("; {} ephemeral nodes cannot be restored", plan.lost_ephemerals);
     }
     if plan.kept_ephemerals > 0 {
-        text += &format!("; {} ephemeral nodes that are there stay", plan.kept_ephemerals);
+        text += &format!("; {} existing ephemeral nodes are kept", plan.kept_ephemerals);
     }
     text
 }

@@ -48,11 +48,14 @@ pub(crate) fn compression(path: &Path) -> Result<Compression> {
     Ok(match &start[..] {
         [b'Z', b'K', b'S', b'N', ..] => Compression::None,
         [b'Z', b'K', b'L', b'G', ..] => {
-            bail!("{}: a transaction log, no snapshot: --from-data reads logs", path.display())
+            bail!(
+                "{}: a transaction log, not a snapshot: use --from-data to read logs",
+                path.display()
+            )
         }
         [] => bail!("{}: the file is empty", path.display()),
         start => match Compression::of(start) {
-            Compression::None => bail!("{}: no snapshot of ZooKeeper or Quorate", path.display()),
+            Compression::None => bail!("{}: not a ZooKeeper or Quorate snapshot", path.display()),
             compressed @ (Compression::Gzip | Compression::Snappy) => compressed,
         },
     })
@@ -101,7 +104,7 @@ pub(crate) fn load(path: &Path, begun: Option<Zxid>) -> Result<State> {
 /// Says what damage means for a backup; the storage speaks of a server's own files.
 fn explain(error: Error) -> anyhow::Error {
     if let Error::Corrupt { path, offset, damage, .. } = error {
-        return anyhow!("{}: damaged or cut short: {damage} at byte {offset}", path.display());
+        return anyhow!("{}: damaged or truncated: {damage} at byte {offset}", path.display());
     }
     error.into()
 }
@@ -137,7 +140,7 @@ impl Target {
         let (dir, name) = if path.is_dir() {
             (path, None)
         } else {
-            ensure!(!path.exists(), "{}: is there already: choose another name", path.display());
+            ensure!(!path.exists(), "{}: already exists: choose another name", path.display());
             let parent = path.parent().filter(|dir| !dir.as_os_str().is_empty());
             (parent.unwrap_or(Path::new(".")), Some(path.to_owned()))
         };
@@ -167,7 +170,7 @@ impl Target {
             let there = load(&path, Some(state.zxid))?;
             ensure!(
                 self.name.is_none() && is_same(state, &there),
-                "{}: is there already, with other contents: choose another name",
+                "{}: already exists with different contents: choose another name",
                 path.display()
             );
             return Ok(Written { path, nodes, size, was_there: true });

@@ -14,9 +14,9 @@ use wire::{OwnerKind, validate_path};
 /// # Errors
 /// If there is no such node.
 pub(crate) fn select(state: &State, top: &str) -> Result<State> {
-    ensure!(validate_path(top).is_ok(), "{top:?} is no valid path");
+    ensure!(validate_path(top).is_ok(), "{top:?} is not a valid path");
     let State { tree, zxid, is_exact, .. } = state;
-    ensure!(tree.find(top).is_some(), "{top}: there is no such node in the state after {zxid}");
+    ensure!(tree.find(top).is_some(), "{top}: no such node in the state after {zxid}");
     let quotas = format!("{QUOTA_ROOT}{}", if top == "/" { "" } else { top });
     let has_quotas = tree.find(&quotas).is_some();
     let is_wanted = |path: &str| {

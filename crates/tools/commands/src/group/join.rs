@@ -12,11 +12,11 @@ use std::time::Duration;
 /// Join a group: print messages and changes of the membership, and send the lines of stdin.
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Each line has one event. `2: text` is a message of member 2. `= 1 2 3` are the members of a new ring,
-and `- 1 2` those of the last one that go on together; messages between the two may be missing at the
-others.
+Each line is one event. `2: text` is a message from member 2. `= 1 2 3` lists the members of a new
+ring, and `- 1 2` the members of the previous ring that continue together; members that left may
+have missed the messages between these two lines.
 
-The command leaves when stdin ends, and the others have what it had sent.")]
+The command leaves the group once stdin has ended and the other members have its messages.")]
 pub(crate) struct Join {
     /// The number of this member
     #[arg(long, value_name = "ID")]
@@ -57,8 +57,8 @@ pub(crate) struct Join {
 }
 
 fn member(text: &str) -> Result<(u64, SocketAddr)> {
-    let (id, address) = text.split_once('=').context("a member is ID=HOST:PORT")?;
-    let id = id.parse().context("the ID is a number")?;
+    let (id, address) = text.split_once('=').context("expected a member as ID=HOST:PORT")?;
+    let id = id.parse().context("the ID must be a number")?;
     let mut found = address.to_socket_addrs()?;
     Ok((id, found.next().context("the host has no address")?))
 }

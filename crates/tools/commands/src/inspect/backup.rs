@@ -28,7 +28,7 @@ fn copy_to(mut copy: File, from: &Path, to: &Path) -> Result<()> {
     let dir = to.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
     File::open(dir)?.sync_all().with_context(context)?;
     if !is_same(from, to).with_context(context)? {
-        bail!("{}: the backup is not what was copied; nothing was changed", to.display());
+        bail!("{}: the backup differs from the original; nothing was changed", to.display());
     }
     Ok(())
 }

@@ -103,7 +103,7 @@ pub(crate) fn fix(path: &Path, backup: &Path, out: &mut dyn Write) -> Result<Ver
     if found.wrong.is_empty() {
         if let Some(wound) = examine(path)? {
             found.tell("CRC ERROR", out)?;
-            bail!("no checksum can be mended: {}", wound.text);
+            bail!("no checksum can be fixed: {}", wound.text);
         }
         writeln!(out, "{}: nothing to repair", path.display())?;
         return Ok(Verdict::Good);

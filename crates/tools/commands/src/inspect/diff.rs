@@ -36,7 +36,7 @@ pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> Result<Verdict>
             log_diff::run(&arguments.left, &arguments.right, out)
         }
         (Kind::Snapshot(_), _) | (_, Kind::Snapshot(_)) => {
-            bail!("a snapshot can be compared with a snapshot, and logs with logs")
+            bail!("cannot compare a snapshot with logs")
         }
     }
 }
@@ -132,7 +132,7 @@ fn both(arguments: &Arguments, left: &Node, right: &Node) -> Option<String> {
     }
     let differing: Vec<&str> = [
         ("data", left.data != right.data),
-        ("access list", left.acl != right.acl),
+        ("ACL", left.acl != right.acl),
         ("stat", left.stat != right.stat),
     ]
     .into_iter()

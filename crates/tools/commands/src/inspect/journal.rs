@@ -65,7 +65,7 @@ pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> Result<Verdict>
         }
     };
     let Some(last) = survey.segments.last() else {
-        bail!("{}: no segment of a journal", path.display());
+        bail!("{}: not a journal segment", path.display());
     };
     if *summary {
         sum_up(&survey, &sums, &slots, out)?;
@@ -77,7 +77,7 @@ pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> Result<Verdict>
     if unreadable > 0 {
         writeln!(
             out,
-            "{unreadable} entries hold no votes: a member that needs them does not start"
+            "{unreadable} entries contain no valid votes: a member that needs them will not start"
         )?;
     }
     if let Some(torn) = &survey.torn {
@@ -142,8 +142,8 @@ fn describe(torn: &TornTail) -> String {
     let TornTail { path, offset, bytes, damage } = torn;
     let path = path.display();
     format!(
-        "{path}: torn tail at byte {offset} ({damage}, {bytes} bytes): a crash left it, a member \
-         cuts it when it starts"
+        "{path}: torn tail at byte {offset} ({damage}, {bytes} bytes): left by a crash; a member \
+         truncates it at startup"
     )
 }
 

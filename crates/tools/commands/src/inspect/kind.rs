@@ -37,7 +37,7 @@ impl Kind {
             [b'Z', b'K', b'L', b'G', ..] => Kind::Log,
             [b'Z', b'K', b'S', b'N', ..] => Kind::Snapshot(Compression::None),
             b"QUORATEJ" => {
-                bail!("{}: a segment of a journal: see inspect journal", path.display())
+                bail!("{}: a journal segment: see inspect journal", path.display())
             }
             start => match Compression::of(start) {
                 Compression::None => {

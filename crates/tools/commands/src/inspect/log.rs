@@ -89,7 +89,7 @@ fn print(
 /// Prints what follows the damage, as far as the lengths of the records lead.
 fn print_past(arguments: &Arguments, offset: u64, out: &mut dyn Write) -> Result<()> {
     if !arguments.path.is_file() {
-        bail!("--past-damage takes one file: lengths lead from record to record within it");
+        bail!("--past-damage takes a single file: it follows the record lengths within that file");
     }
     let detail = if arguments.verbose { Detail::Full } else { Detail::Short };
     let mut records = Records::from(&arguments.path, offset.max(Records::FIRST))?;
@@ -118,7 +118,7 @@ pub(crate) fn open(path: &Path) -> Result<(Inspected, LogReader<Inspected>)> {
         Inspected::one_log(path)
     };
     if list_logs(&disk, &dir)?.is_empty() {
-        bail!("{}: holds no logs", dir.display());
+        bail!("{}: contains no logs", dir.display());
     }
     let reader = LogReader::open(disk.clone(), &dir, Zxid::ZERO, reading(Tail::Closed))?;
     Ok((disk, reader))
@@ -181,15 +181,15 @@ pub(crate) fn describe(disk: &Inspected, finding: &Finding) -> String {
     let name = |path| disk.real_path(path).display();
     match finding {
         Finding::TornTail { path, offset, damage, after } => format!(
-            "{}: torn tail at byte {offset} ({damage}, after zxid {after}): a crash left it, a \
-             server cuts it when it starts",
+            "{}: torn tail at byte {offset} ({damage}, after zxid {after}): left by a crash; a \
+             server truncates it at startup",
             name(path)
         ),
         Finding::TornMiddle { path, offset } => format!(
-            "{}: torn at byte {offset}; the next file goes on where its good part ends",
+            "{}: torn at byte {offset}; the next file continues from its last valid record",
             name(path)
         ),
-        Finding::Unbegun(path) => format!("{}: begun, and holds nothing", name(path)),
+        Finding::Unbegun(path) => format!("{}: created, but empty", name(path)),
         Finding::OutOfOrder { after, zxid } => format!("zxid {zxid} follows {after}"),
         Finding::Gap { after, next } => {
             format!("transactions between {after} and {next} are missing")

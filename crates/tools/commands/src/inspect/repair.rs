@@ -46,7 +46,7 @@ fn zxid(text: &str) -> Result<Zxid, String> {
         Some(hex) => i64::from_str_radix(hex, 16),
         None => text.parse(),
     };
-    parsed.map(Zxid).map_err(|error| format!("{error}: 0x and hexadecimal, or decimal"))
+    parsed.map(Zxid).map_err(|error| format!("{error}: expected decimal, or hexadecimal with 0x"))
 }
 
 /// Where a log is damaged, and how.
@@ -62,7 +62,7 @@ pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> Result<Verdict>
     let path = &arguments.path;
     if journal::is_segment(path)? {
         if arguments.chop.is_some() || arguments.fix_checksums {
-            bail!("{}: a segment of a journal; only --cut is for it", path.display());
+            bail!("{}: a journal segment; only --cut applies to it", path.display());
         }
         let backup = arguments.backup_to.as_deref().filter(|_| arguments.cut);
         return journal::repair(path, backup, out);
@@ -77,7 +77,7 @@ pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> Result<Verdict>
     if arguments.cut {
         return cut(path, backup, arguments.lose_records, out);
     }
-    bail!("--backup-to alone changes nothing: --cut, --chop or --fix-checksums says what to do");
+    bail!("--backup-to alone changes nothing: add --cut, --chop or --fix-checksums");
 }
 
 /// Prints what is wrong, and what can be done.
@@ -89,11 +89,11 @@ fn tell(path: &Path, out: &mut dyn Write) -> Result<Verdict> {
     writeln!(out, "nothing was changed; with --backup-to PATH:")?;
     match wound.after {
         Some(after) => writeln!(out, "  --cut cuts the file after zxid {after}")?,
-        None => writeln!(out, "  it holds no good record to cut it after: move the file away")?,
+        None => writeln!(out, "  it has no valid record to cut after: move the file away")?,
     }
     if !found.wrong.is_empty() {
         let count = found.wrong.len();
-        writeln!(out, "  --fix-checksums takes {count} transactions as they stand")?;
+        writeln!(out, "  --fix-checksums accepts {count} transactions as they are")?;
     }
     Ok(Verdict::Bad)
 }
@@ -108,20 +108,21 @@ fn cut(path: &Path, backup: &Path, lose_records: bool, out: &mut dyn Write) -> R
     writeln!(out, "{}", wound.text)?;
     if wound.is_inside && !lose_records {
         bail!(
-            "{}: what follows the damage may have been acknowledged. On a member of a healthy \
-             ensemble move version-2 aside and let it synchronize; else --lose-records cuts it",
+            "{}: the records after the damage may have been acknowledged. On a member of a healthy \
+             ensemble, move version-2 aside and let it synchronize; otherwise --lose-records cuts \
+             them off",
             path.display()
         );
     }
     let Some(after) = wound.after else {
-        bail!("{}: holds no good record: move the file away", path.display());
+        bail!("{}: has no valid record: move the file away", path.display());
     };
     cut_after(path, after, backup, out)
 }
 
 fn chop(path: &Path, zxid: Zxid, backup: &Path, out: &mut dyn Write) -> Result<Verdict> {
     let Some(behind) = count_behind(path, zxid)? else {
-        bail!("{}: holds no transaction {zxid} before its end or its damage", path.display());
+        bail!("{}: no transaction {zxid} before the end of the file or the damage", path.display());
     };
     if behind == 0 && examine(path)?.is_none() {
         writeln!(out, "{}: ends with {zxid}, nothing to chop", path.display())?;
@@ -129,7 +130,7 @@ fn chop(path: &Path, zxid: Zxid, backup: &Path, out: &mut dyn Write) -> Result<V
     }
     writeln!(out, "{}: {behind} good transactions follow {zxid}", path.display())?;
     for later in later_files(path, zxid)? {
-        writeln!(out, "note {} holds what is later, too", later.display())?;
+        writeln!(out, "note {} also contains later transactions", later.display())?;
     }
     cut_after(path, zxid, backup, out)
 }

@@ -56,7 +56,7 @@ impl Slots {
             }
             Record::Text { name: ANNOUNCED, text: Some(text) } => {
                 let base = Base::from_text(text)?;
-                Some(format!("{ANNOUNCED}, a state on its way: {}", base_line(&base)))
+                Some(format!("{ANNOUNCED}, a snapshot in transfer: {}", base_line(&base)))
             }
             Record::Text { .. }
             | Record::Register { .. }
@@ -131,7 +131,7 @@ pub(crate) fn item_line(at: Zxid, item: &[u8], detail: Detail) -> String {
         Ok(txn) if txn.header.zxid == at.0 => txn_text::line(&txn, detail),
         Ok(txn) => format!("at zxid {at}: {}", txn_text::line(&txn, detail)),
         Err(error) => request_line(at, item).unwrap_or_else(|| {
-            format!("at zxid {at}: no transaction ({error}), {} bytes", item.len())
+            format!("at zxid {at}: not a transaction ({error}), {} bytes", item.len())
         }),
     }
 }

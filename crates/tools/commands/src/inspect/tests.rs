@@ -151,7 +151,7 @@ fn what_follows_damage_is_printed_on_request() {
     assert!(lines[4].contains("zxid 0x3 create /a/b"), "{out}");
     assert!(lines[26].starts_with("23 txns past the damage, up to byte "), "{out}");
     let past = ["log", "--past-damage", text(dir.path())];
-    assert!(inspect(&past).0.unwrap_err().contains("takes one file"));
+    assert!(inspect(&past).0.unwrap_err().contains("takes a single file"));
 }
 
 #[test]
@@ -391,7 +391,7 @@ fn transactions_that_are_missing_behind_the_snapshot_are_found() {
     let (verdict, out) = inspect(&["verify", text(dir.path())]);
     assert_eq!(verdict, Ok(Verdict::Bad), "{out}");
     assert!(out.contains("log.5: 20 transactions, 0x5 to 0x18"), "{out}");
-    assert!(out.contains("transactions 0x0 and 0x5 follow each other"), "{out}");
+    assert!(out.contains("the transactions between 0x0 and 0x5 are missing: restore"), "{out}");
 }
 
 fn adler32(bytes: &[u8]) -> u32 {
@@ -417,5 +417,5 @@ fn what_is_no_file_or_no_log_is_said() {
     }
     let (log, snapshot) = (testdata("digest.log.1"), testdata("digest.snapshot.18"));
     let error = inspect(&["diff", text(&log), text(&snapshot)]).0.unwrap_err();
-    assert!(error.contains("with a snapshot"), "{error}");
+    assert!(error.contains("cannot compare a snapshot with logs"), "{error}");
 }

@@ -59,7 +59,7 @@ pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> Result<Verdict>
     check.logs(&log_dir)?;
     match newest {
         Some(newest) => check.replay(&newest, &log_dir)?,
-        None => check.bad("no good snapshot: a server does not start on this directory")?,
+        None => check.bad("no valid snapshot: a server will not start on this directory")?,
     }
     check.conclude()
 }

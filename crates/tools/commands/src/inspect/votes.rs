@@ -54,7 +54,7 @@ impl Votes {
             Record::Register { name, value } => {
                 let meaning = match *name {
                     ROUND | NODE => self.promise(*name == ROUND)?,
-                    CHOSEN => format!("all up to slot {value} is chosen"),
+                    CHOSEN => format!("all slots up to {value} are chosen"),
                     _ => return None,
                 };
                 Some(format!("{name} = {value}, {meaning}"))
@@ -111,11 +111,11 @@ impl Votes {
         self.sums.is_begun = false;
         let read = match Slot::decode(index, bytes) {
             Some(Slot { kind: SlotKind::Empty, .. }) => {
-                return "no votes: the log begins anew behind it".to_owned();
+                return "no votes: the log restarts after this entry".to_owned();
             }
             Some(Slot { kind: SlotKind::Control, body, .. }) => Run::read(&body),
             Some(Slot { kind: SlotKind::Item | SlotKind::Items, .. }) | None => {
-                Err("it is of another kind")
+                Err("wrong entry type")
             }
         };
         match read {
@@ -206,7 +206,7 @@ pub(crate) fn base_line(base: &Base) -> Option<String> {
     let learners = learners.map_or_else(String::new, |ids| format!(", learners {ids}"));
     let accept = members.accept_size();
     Some(format!(
-        "{index}, behind slot {slot}{origin}, zxid {at}, voters {voters}, of which {accept} accept a \
-         value{learners}"
+        "{index}, after slot {slot}{origin}, zxid {at}, voters {voters}, of which {accept} accept \
+         a value{learners}"
     ))
 }

@@ -37,8 +37,11 @@ impl Child {
 
     /// Waits for the end of the command.
     pub(crate) async fn end(&mut self) -> Result<u8> {
-        let status =
-            *self.status.wait_for(Option::is_some).await.context("its end was not seen")?;
+        let status = *self
+            .status
+            .wait_for(Option::is_some)
+            .await
+            .context("cannot get the command's exit status")?;
         if status.is_some_and(|status| status.signal().is_some()) {
             // The supervisor was killed. The command has got SIGTERM, but nobody sees it end.
             tokio::time::sleep(self.grace).await;

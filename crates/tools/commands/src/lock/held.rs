@@ -52,7 +52,9 @@ impl Held {
     fn follow_parent(&self, signal: Signal) -> Result<Pid> {
         set_parent_process_death_signal(Some(signal))?;
         // The parent may have died before that.
-        getppid().filter(|pid| pid.as_raw_pid() == self.parent).context("the holder has ended")
+        getppid()
+            .filter(|pid| pid.as_raw_pid() == self.parent)
+            .context("the lock holder has exited")
     }
 
     async fn supervise(&self, grace: Duration) -> Result<u8> {

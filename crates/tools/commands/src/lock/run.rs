@@ -119,7 +119,7 @@ async fn lead(line: &Line, work: &Work, signals: &mut Signals) -> Result<Option<
     if signals.came {
         return Ok(Some(code));
     }
-    eprintln!("quorate: the command has ended with {code}: others may lead now");
+    eprintln!("quorate: the command exited with {code}: releasing leadership");
     Ok(None)
 }
 
@@ -135,7 +135,7 @@ async fn hold(client: &Client, guard: Guard, work: &Work, signals: &mut Signals)
             code = child.end() => break Ok(code?),
             loss = guard.lost() => break Err(loss.to_string()),
             () = runs_out(&guard, grace + margin) => {
-                break Err("no server was heard in time".to_owned());
+                break Err("no server responded in time".to_owned());
             }
             signal = signals.next() => child.signal(signal),
         }
@@ -143,7 +143,7 @@ async fn hold(client: &Client, guard: Guard, work: &Work, signals: &mut Signals)
     let code = match ending {
         Ok(code) => code,
         Err(reason) => {
-            eprintln!("quorate: ending the command: {reason}");
+            eprintln!("quorate: stopping the command: {reason}");
             child.stop(guard.certain_for().saturating_sub(margin)).await?;
             return Ok(FAILED);
         }

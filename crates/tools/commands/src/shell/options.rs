@@ -46,7 +46,9 @@ impl Options {
                 "-server" => options.servers = value()?,
                 "-timeout" => {
                     let text = value()?;
-                    let ms = text.parse().map_err(|_| format!("-timeout {text}: not in ms"))?;
+                    let ms = text
+                        .parse()
+                        .map_err(|_| format!("-timeout {text}: expected milliseconds"))?;
                     options.timeout = Duration::from_millis(ms);
                 }
                 "-client-configuration" => options.client_configuration = Some(value()?),

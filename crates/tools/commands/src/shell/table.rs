@@ -36,7 +36,7 @@ const ALONE: bool = false;
 commands! {
     "addWatch" "[-m mode] path # optional mode is one of [PERSISTENT, PERSISTENT_RECURSIVE] - default is PERSISTENT_RECURSIVE",
         &[value("m", "mode", "PERSISTENT or PERSISTENT_RECURSIVE")], only(1, 1), SESSION, watch::add_watch,
-        "Watches a node, and below it, until the watch is removed.";
+        "Watches a node and its descendants until the watch is removed.";
     "addauth" "scheme auth", &[], first(1, 2), SESSION, ensemble::add_auth,
         "Adds an identity to this session.";
     "close" "", &[], first(0, 0), SESSION, local::close, "Ends the session.";
@@ -44,7 +44,7 @@ commands! {
         &[switch("c", "as a connect string for clients"), WATCH, STAT], first(0, 0), SESSION, ensemble::config,
         "Prints the ensemble's configuration.";
     "connect" "host:port", &[], first(0, 1), ALONE, local::connect,
-        "Ends the session and begins one with other servers.";
+        "Ends the session and opens a new one with other servers.";
     "create" "[-s] [-e] [-c] [-t ttl] path [data] [acl]",
         &[
             switch("s", "sequential"),
@@ -53,50 +53,50 @@ commands! {
             value("t", "ttl", "time to live in ms"),
         ], first(1, 3), SESSION, write::create, "Creates a node.";
     "decide" "path value", &[], only(2, 2), SESSION, write::decide,
-        "Decides a value once and for all, and prints the one that holds.";
-    "delete" "[-v version] path", &[value("v", "version", "the version that it must have")],
+        "Decides a value permanently, and prints the decided value.";
+    "delete" "[-v version] path", &[value("v", "version", "the expected version")],
         first(1, 2), SESSION, write::delete, "Deletes a node without children.";
-    "deleteall" "path [-b batch size]", &[value("b", "batch size", "requests under way at once")],
-        first(1, 1), SESSION, subtree::delete_all, "Deletes a node and all below it.";
+    "deleteall" "path [-b batch size]", &[value("b", "batch size", "requests in flight at once")],
+        first(1, 1), SESSION, subtree::delete_all, "Deletes a node and its descendants.";
     "delquota" "[-n|-b|-N|-B] path", QUOTA_SWITCHES, first(1, 1), SESSION, quota::delete,
         "Removes a quota, or one limit of it.";
     "export" "[-e] path [file]", &[switch("e", "with ephemeral nodes")], only(1, 2), SESSION, exchange::export,
-        "Writes a subtree as JSON, with data and access lists, to a file or to stdout.";
+        "Writes a subtree as JSON, with data and ACLs, to a file or to stdout.";
     "find" "path [-name glob] [-data text] [-e]",
         &[
-            value("name", "glob", "names that match; * and ? stand for others"),
-            value("data", "text", "nodes whose data holds this text"),
+            value("name", "glob", "names that match; * and ? are wildcards"),
+            value("data", "text", "nodes whose data contains this text"),
             switch("e", "only ephemeral nodes"),
         ], only(1, 1), SESSION, subtree::find, "Lists the paths below a node that meet all conditions.";
     "get" "[-s] [-w] [-b] [-x] path",
         &[STAT, WATCH, switch("b", "in base64"), switch("x", "as a hexdump")], first(1, 2), SESSION, read::get,
         "Prints a node's data.";
-    "getAcl" "[-s] path", &[STAT], first(1, 1), SESSION, acl::get, "Prints a node's access list.";
+    "getAcl" "[-s] path", &[STAT], first(1, 1), SESSION, acl::get, "Prints a node's ACL.";
     "getAllChildrenNumber" "path", &[], first(1, 1), SESSION, read::count, "Counts all nodes below a node.";
     "getEphemerals" "path", &[], first(0, 1), SESSION, read::ephemerals,
         "Lists this session's ephemeral nodes.";
     "help" "[command]", &[], only(0, 1), ALONE, local::help, "Explains a command, or lists all.";
     "history" "", &[], first(0, 0), ALONE, local::history, "Lists the last commands.";
     "import" "[-f] file [path]", &[switch("f", "overwrite nodes that exist")], only(1, 2), SESSION, exchange::import,
-        "Creates the subtree that `export` wrote, at its place or at another.";
-    "listquota" "path", &[], first(1, 1), SESSION, quota::list, "Prints a quota and what is used of it.";
+        "Creates the subtree that `export` wrote, at its original path or another.";
+    "listquota" "path", &[], first(1, 1), SESSION, quota::list, "Prints a quota and its usage.";
     "locks" "path", &[], only(1, 1), SESSION, lock::locks,
-        "Says who holds a lock and who waits for it, since when.";
-    "ls" "[-s] [-w] [-R] path", &[STAT, WATCH, switch("R", "all below it, a path per line")],
+        "Shows the holder of a lock and its waiters, with their start times.";
+    "ls" "[-s] [-w] [-R] path", &[STAT, WATCH, switch("R", "all descendants, one path per line")],
         first(1, 2), SESSION, read::ls, "Lists a node's children.";
     "printwatches" "on|off", &[], first(0, 1), ALONE, local::print_watches,
-        "Says whether watch events are printed, or switches it.";
+        "Shows or sets whether watch events are printed.";
     "quit" "", &[], first(0, 0), ALONE, local::quit, "Ends the session and the shell.";
     "exit" "", &[], first(0, 0), ALONE, local::quit, "The same as quit.";
     "reconfig" "[-s] [-v version] [[-file path] | [-members serverID=host:port1:port2;port3[,...]*]] | [-add serverId=host:port1:port2;port3[,...]]* [-remove serverId[,...]*]",
         &[
             STAT,
-            value("v", "version", "the configuration's version that it is based on"),
+            value("v", "version", "the expected configuration version"),
             value("file", "path", "a file with the new membership"),
             value("members", "servers", "the new membership"),
             value("add", "servers", "servers to add or to change"),
             value("remove", "ids", "servers to remove"),
-        ], first(0, 0), SESSION, ensemble::reconfig, "Changes the ensemble.";
+        ], first(0, 0), SESSION, ensemble::reconfig, "Reconfigures the ensemble.";
     "redo" "cmdno", &[], first(1, 1), ALONE, local::redo, "Runs a command of the history again.";
     "removewatches" "path [-c|-d|-p|-r|-a] [-l]",
         &[
@@ -108,11 +108,13 @@ commands! {
             switch("l", "also without a connection"),
         ], first(1, 1), SESSION, watch::remove_watches, "Removes watches from a node.";
     "set" "path data [-s] [-v version] [-b]",
-        &[STAT, value("v", "version", "the version that it must have"), switch("b", "data is base64")],
+        &[STAT, value("v", "version", "the expected version"), switch("b", "data is base64")],
         first(2, 2), SESSION, write::set, "Replaces a node's data.";
     "setAcl" "[-s] [-v version] [-R] path acl",
-        &[STAT, value("v", "version", "the version that the list must have"), switch("R", "all below, too")],
-        first(2, 2), SESSION, acl::set, "Replaces a node's access list.";
+        &[STAT, value(
+            "v", "version", "the expected ACL version"
+        ), switch("R", "also all descendants")],
+        first(2, 2), SESSION, acl::set, "Replaces a node's ACL.";
     "setquota" "-n|-b|-N|-B val path",
         &[
             value("n", "val", "soft limit of nodes"),
@@ -122,12 +124,16 @@ commands! {
         ], first(1, 1), SESSION, quota::set, "Limits nodes and bytes of a subtree.";
     "stat" "[-w] path", &[WATCH], first(1, 2), SESSION, read::stat, "Prints a node's stat.";
     "sync" "path", &[], first(1, 1), SESSION, ensemble::sync,
-        "Waits until the server has what the leader had.";
-    "tree" "[-d depth] [path]", &[value("d", "depth", "how deep to go")], only(0, 1), SESSION, subtree::tree,
-        "Draws the nodes below a node.";
+        "Waits until the server has caught up with the leader.";
+    "tree" "[-d depth] [path]", &[value(
+        "d", "depth", "maximum depth"
+    )], only(0, 1), SESSION, subtree::tree,
+        "Prints the subtree of a node as a tree.";
     "version" "", &[], only(0, 0), SESSION, local::version, "Prints this shell's version.";
-    "watch" "[-n events] path", &[value("n", "events", "end after so many")], only(1, 1), SESSION, watch::follow,
-        "Follows all changes of a node and below it, a line per event, until interrupted.";
+    "watch" "[-n events] path", &[value(
+        "n", "events", "exit after this many events"
+    )], only(1, 1), SESSION, watch::follow,
+        "Prints all changes to a node and its descendants, one event per line, until interrupted.";
     "whoami" "", &[], first(0, 0), SESSION, ensemble::who_am_i, "Prints the identities of this session.";
 }
 

@@ -104,7 +104,7 @@ impl Watching {
 
     fn event(&self, event: &Event, on: On, heard: &mut u64) {
         let Some(kind) = kind(event.kind, on) else {
-            let text = "events may be missing here: read what you depend on";
+            let text = "events may be missing here: read the nodes that you depend on again";
             self.with(|printer| printer.write(format!("{}: {text}", event.path)));
             return;
         };

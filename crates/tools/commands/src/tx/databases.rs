@@ -44,7 +44,7 @@ impl Databases {
             }
             let database = database.with_context(|| format!("line {number}"))?;
             if databases.insert(name.to_owned(), database).is_some() {
-                bail!("line {number}: the name {name:?} comes twice");
+                bail!("line {number}: duplicate name {name:?}");
             }
         }
         Ok(Databases(databases))
@@ -77,7 +77,7 @@ mod tests {
             ("b/k postgres://app:s3cret@db", "line 1"),
             ("bank postgres://app:s3cret@db:port/x", "line 1"),
             ("bank mysql://app:s3cret@db:port/x", "line 1"),
-            ("a mysql://h/x\na mysql://h/x", "line 2: the name \"a\" comes twice"),
+            ("a mysql://h/x\na mysql://h/x", "line 2: duplicate name \"a\""),
         ] {
             let error = format!("{:#}", Databases::parse(text).unwrap_err());
             assert!(error.starts_with(expected) && !error.contains("s3cret"), "{text:?}: {error}");

@@ -62,7 +62,7 @@ impl Tool {
         println!("{committed} branches committed, {rolled_back} rolled back");
         last.failures.iter().for_each(|failure| eprintln!("quorate: {}", show::plain(failure)));
         for branch in &last.unknown {
-            eprintln!("quorate: nobody knows the outcome of {branch}: see `quorate tx resolve`");
+            eprintln!("quorate: the outcome of {branch} is unknown: see `quorate tx resolve`");
         }
         let doubts = self.doubts().await?;
         if !doubts.is_clean() {
@@ -86,16 +86,19 @@ impl Tool {
                     let is_prepared = branches.any(|branch| branch.transaction == show_id(id));
                     ensure!(
                         is_prepared,
-                        "neither the ensemble nor a database that answers knows {name}"
+                        "neither the ensemble nor any reachable database knows {name}"
                     );
                 }
                 let outcome = coordinator.resolve(id, how.outcome()).await?;
                 println!("{name}: {}", outcome_name(outcome));
-                ensure!(outcome == how.outcome(), "it was decided already, and cannot be changed");
+                ensure!(
+                    outcome == how.outcome(),
+                    "the transaction is already decided and cannot be changed"
+                );
             }
             (None, How::Discard) => {
                 let is_finished = coordinator.status(id).await? == Status::Committed;
-                ensure!(is_finished, "{name} is no committed and finished transaction");
+                ensure!(is_finished, "{name} is not a committed and finished transaction");
                 self.finish(own, id, how).await?;
             }
             (None, How::Seen) => {
@@ -115,7 +118,7 @@ impl Tool {
 
     async fn finish(&self, domain: Domain, id: Id, how: How) -> Result<()> {
         let count = self.coordinator.finish_branches(domain, id, how.outcome()).await?;
-        ensure!(count > 0, "no database has a prepared branch of it");
+        ensure!(count > 0, "no database has a prepared branch of this transaction");
         println!(
             "{count} branches {}",
             if how == How::Commit { "committed" } else { "rolled back" }
@@ -127,7 +130,7 @@ impl Tool {
         let id = parse_id(name).with_context(|| not_a_name(name))?;
         let is_stuck = self.calls.remedy(id, step, remedy).await?;
         ensure!(is_stuck, "{name} has no step {step:?} whose confirm or cancel has failed");
-        let what = if remedy == Remedy::Retry { "a server calls it again" } else { "given up" };
+        let what = if remedy == Remedy::Retry { "a server will retry it" } else { "abandoned" };
         println!("{name}: step {step}: {what}");
         Ok(true)
     }
@@ -153,5 +156,5 @@ fn parse(name: &str) -> Result<(Option<Domain>, Id)> {
 }
 
 fn not_a_name(name: &str) -> String {
-    format!("{name:?} is no name of a transaction, as 12-345 is")
+    format!("{name:?} is not a transaction name such as 12-345")
 }

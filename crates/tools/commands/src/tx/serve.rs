@@ -61,7 +61,7 @@ impl Serve {
         let (mut stop, mut interrupt) =
             (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
         let port = Port {
-            name: "API for transactions",
+            name: "transaction API",
             address: self.http.ip().to_string(),
             port: self.http.port(),
             idle_max: IDLE_MAX,
@@ -69,7 +69,7 @@ impl Serve {
             speaks,
             access,
         };
-        let web = Web::start().context("no thread")?;
+        let web = Web::start().context("cannot start a thread")?;
         let address = web.open(port, routes(service))?;
         eprintln!("quorate: transactions at {scheme}://{address}");
         tokio::select! {

@@ -31,7 +31,7 @@ pub(crate) fn text(doubts: &Doubts) -> String {
         let _ = writeln!(text, "{}: {}", plain(id), plain(report));
     }
     for Waiting { database, holder, statement } in &survey.waiting {
-        let _ = writeln!(text, "{database}: {} holds up: {}", plain(holder), plain(statement));
+        let _ = writeln!(text, "{database}: {} blocks: {}", plain(holder), plain(statement));
     }
     for failure in &survey.failures {
         let _ = writeln!(text, "not checked: {}", plain(failure));
@@ -46,15 +46,17 @@ pub(crate) fn text(doubts: &Doubts) -> String {
 fn next(branch: &InDoubt) -> String {
     let resolve = "see `quorate tx resolve --help`";
     match (branch.outcome.map(outcome_name), &branch.owner) {
-        (Some(outcome), Owner::Lives(who)) => format!("{outcome}; {} finishes it", plain(who)),
-        (Some(outcome), Owner::Gone) => format!("{outcome}; the next sweep does it"),
+        (Some(outcome), Owner::Lives(who)) => format!("{outcome}; {} will finish it", plain(who)),
+        (Some(outcome), Owner::Gone) => format!("{outcome}; the next sweep will finish it"),
         (Some(outcome), Owner::Unknown) => {
             format!("{outcome} and finished, yet this branch is prepared: {resolve}")
         }
-        (None, Owner::Lives(who)) => format!("under way at {}", plain(who)),
-        (None, Owner::Gone) => "its process is gone; the next sweep rolls it back".to_owned(),
+        (None, Owner::Lives(who)) => format!("in progress at {}", plain(who)),
+        (None, Owner::Gone) => {
+            "its process has exited; the next sweep will roll it back".to_owned()
+        }
         (None, Owner::Unknown) if branch.transaction.contains('/') => {
-            format!("from before a reset, or of another root or ensemble: {resolve}")
+            format!("from before a reset, or from another root or ensemble: {resolve}")
         }
         (None, Owner::Unknown) => format!("the ensemble has never seen it: {resolve}"),
     }
@@ -107,9 +109,10 @@ mod tests {
         let mut doubts = Doubts { survey, steps: Vec::new() };
         let shown = text(&doubts);
         for line in [
-            "12-1                 bank                1 min  committed; the next sweep does it",
-            "13-1                 bank                1 min  under way at app [2J",
-            "bank: quorate/abcdefgh/12-1/0 holds up: UPDATE accounts",
+            "12-1                 bank                1 min  committed; the next sweep will finish \
+             it",
+            "13-1                 bank                1 min  in progress at app [2J",
+            "bank: quorate/abcdefgh/12-1/0 blocks: UPDATE accounts",
         ] {
             assert!(shown.lines().any(|shown| shown == line), "{shown}");
         }

@@ -167,7 +167,7 @@ impl Agent {
         let request = Request::builder().method(method).uri(path).body(body.to_owned())?;
         let answer = self.credentials.client(&self.http, None)?.send(request, PATIENCE);
         let answer =
-            answer.map_err(|error| format!("no agent answers at {}: {error}", self.http))?;
+            answer.map_err(|error| format!("no agent responds at {}: {error}", self.http))?;
         let (status, text) = (answer.status, answer.text()?);
         if status.is_success() { Ok(text) } else { Err(text.trim_end().into()) }
     }
@@ -213,7 +213,7 @@ fn services(services: BTreeMap<String, Vec<String>>, out: &mut impl Write) -> io
 
 fn why(instances: Vec<Explained>, out: &mut impl Write) -> io::Result<()> {
     if instances.is_empty() {
-        return writeln!(out, "nobody knows of any instance");
+        return writeln!(out, "no instances are known");
     }
     for instance in instances {
         let Explained { node, id, address, offered, standing, reasons } = instance;

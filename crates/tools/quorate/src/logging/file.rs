@@ -37,7 +37,7 @@ fn size(text: &str) -> Result<u64, String> {
         _ => return Err("expected a number of bytes, or one with K, M or G".to_owned()),
     };
     let number: u64 = digits.parse().map_err(|error| format!("{error}"))?;
-    number.checked_mul(unit).ok_or_else(|| "it is too large".to_owned())
+    number.checked_mul(unit).ok_or_else(|| "the size is too large".to_owned())
 }
 
 /// Has all log files opened anew before their next line: logrotate has renamed them.
@@ -127,7 +127,7 @@ impl Write for LogFile {
                 Err(error) => {
                     if self.retry_at.is_none() {
                         let path = self.path.display();
-                        let text = format!("quorate: {path}: {error}; the log goes here instead\n");
+                        let text = format!("quorate: {path}: {error}; logging to stderr instead\n");
                         self.stderr.leave(text.as_bytes());
                     }
                     self.open = None;

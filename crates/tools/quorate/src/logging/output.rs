@@ -70,7 +70,7 @@ impl Output {
         let is_report = self.0.writer.get() == Some(&std::thread::current().id());
         let mut queue = self.lock();
         if queue.lines.bytes.len() + line.len() > QUEUE_SIZE_MAX && !is_report {
-            queue.lose(1, "nobody reads them as fast as they come");
+            queue.lose(1, "the log's reader is too slow");
             return;
         }
         queue.lines.bytes.extend_from_slice(line);

@@ -34,7 +34,8 @@ impl PidFile {
             Err(error) => return Err(format!("{path}: {error}")),
         };
         let number = text.trim().parse().ok().filter(|pid: &i32| *pid > 0);
-        let pid = number.and_then(Pid::from_raw).ok_or(format!("{path}: it holds no process"))?;
+        let pid =
+            number.and_then(Pid::from_raw).ok_or(format!("{path}: contains no process id"))?;
         let Ok(handle) = pidfd_open(pid, PidfdFlags::empty()) else { return Ok(None) };
         // The handle came first: what /proc says now is said of the process that it stands for.
         let command = std::fs::read(format!("/proc/{pid}/cmdline"));
@@ -44,7 +45,7 @@ impl PidFile {
         }
         if !is_server(&command, config) {
             let config = config.display();
-            return Err(format!("{path}: process {pid} is no Quorate server with {config}"));
+            return Err(format!("{path}: process {pid} is not a Quorate server with {config}"));
         }
         Ok(Some(Running { pid: pid.as_raw_nonzero().get().unsigned_abs(), handle }))
     }

@@ -18,7 +18,7 @@ pub(super) fn srvr(
     let runtime = runtime.map_err(|error| error.to_string())?;
     let answer = async {
         let asked = tokio::time::timeout(ANSWER_MAX, ask(host, port, tls_flags)).await;
-        asked.map_err(|_| format!("no answer in {ANSWER_MAX:?}"))?
+        asked.map_err(|_| format!("no response within {ANSWER_MAX:?}"))?
     };
     runtime.block_on(answer)
 }
@@ -49,7 +49,8 @@ async fn exchange(mut stream: impl AsyncRead + AsyncWrite + Unpin) -> io::Result
     Ok(String::from_utf8_lossy(&answer).into_owned())
 }
 
-const WITHOUT_TLS: &str = "this port speaks only TLS: CLIENT_JVMFLAGS must have \
-    -Dzookeeper.client.secure=true and the trust store, -Dzookeeper.ssl.trustStore.location=FILE";
+const WITHOUT_TLS: &str = "this port accepts only TLS: CLIENT_JVMFLAGS must have \
+                           -Dzookeeper.client.secure=true and the trust store, \
+                           -Dzookeeper.ssl.trustStore.location=FILE";
 /// How long the server may take to accept and to answer.
 const ANSWER_MAX: Duration = Duration::from_secs(5);

@@ -162,7 +162,7 @@ impl Server {
             let text = match file.running(&self.config)? {
                 Some(running) => match running.stop(STOP_MAX) {
                     Ok(true) => "STOPPED".to_owned(),
-                    Ok(false) => return Err(format!("process {} goes on", running.pid)),
+                    Ok(false) => return Err(format!("process {} is still running", running.pid)),
                     Err(error) => return Err(format!("process {}: {error}", running.pid)),
                 },
                 None => "not running".to_owned(),

@@ -39,7 +39,7 @@ fn on_copy(file: &str, extension: &str, way: &[&str]) -> Called {
     let backup = format!("{copy}.backup");
     let repair = || -> io::Result<bool> {
         if Path::new(&copy).exists() {
-            return Err(io::Error::other("it exists already"));
+            return Err(io::Error::other("it already exists"));
         }
         fs::copy(file, &copy)?;
         let mut command = Command::new(std::env::current_exe()?);

@@ -127,7 +127,7 @@ fn flags_come_from_the_environment_and_from_java_env() {
         "{text}"
     );
     fs::write(home.path("java.env"), "JVMFLAGS=-Dzookeeper.cnxTimeout=0").unwrap();
-    assert!(home.start().contains("runs alone"));
+    assert!(home.start().contains("this server is standalone"));
 }
 
 #[test]

@@ -46,10 +46,10 @@ fn a_log_file_takes_all_lines_and_is_opened_anew_after_a_hangup() {
     wait_for(&path, "serving");
     fs::rename(&path, &old).unwrap();
     kill_process(Pid::from_child(&child), Signal::HUP).unwrap();
-    wait_for(&path, "opened anew");
+    wait_for(&path, "reopened the log files");
     assert_eq!(end(child), "", "nothing is on stderr");
     assert!(fs::read_to_string(&path).unwrap().ends_with("Exiting normally\n"));
-    assert!(!fs::read_to_string(&old).unwrap().contains("opened anew"));
+    assert!(!fs::read_to_string(&old).unwrap().contains("reopened the log files"));
 }
 
 #[test]
@@ -73,7 +73,7 @@ fn without_its_folder_the_log_is_on_stderr_and_clients_are_served() {
     let dir = tempfile::tempdir().unwrap();
     let child = start(dir.path(), &["--log-file", "/dev/null/q.log"]);
     let log = end_when_served(child);
-    assert!(log.contains("the log goes here instead"), "{log}");
+    assert!(log.contains("logging to stderr instead"), "{log}");
     assert!(log.contains("serving") && log.contains("Exiting normally"), "{log}");
 }
 

@@ -40,7 +40,7 @@ fn members_talk_and_tell_how_their_ring_is() {
     let nobody = status(&[]);
     let error = String::from_utf8(nobody.stderr).unwrap();
     assert!(
-        nobody.status.code() == Some(1) && error.contains("no member answers there"),
+        nobody.status.code() == Some(1) && error.contains("no member responds at this address"),
         "{error}"
     );
 

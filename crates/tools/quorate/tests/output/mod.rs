@@ -98,7 +98,7 @@ fn a_signal_ends_a_start_that_waits_for_the_disk() {
         rustix::process::kill_process(rustix::process::Pid::from_child(&child), signal).unwrap();
         log.read_to_string(&mut text).unwrap();
         assert_eq!(child.wait().unwrap().code(), Some(0), "{text}");
-        assert!(text.contains("told to stop before clients were served"), "{text}");
+        assert!(text.contains("received a stop signal during startup"), "{text}");
     }
 }
 

@@ -136,7 +136,7 @@ fn stop_leaves_other_processes_alone() {
     fs::create_dir(home.path("data")).unwrap();
     let mut other = Command::new("sleep").arg("60").stdout(Stdio::null()).spawn().unwrap();
     fs::write(&file, other.id().to_string()).unwrap();
-    home.check(&["stop"], 1, "is no Quorate server with");
+    home.check(&["stop"], 1, "is not a Quorate server with");
     assert!(other.try_wait().unwrap().is_none(), "it lives");
     other.kill().unwrap();
     other.wait().unwrap();

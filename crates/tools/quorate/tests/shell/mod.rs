@@ -144,7 +144,7 @@ fn data_that_is_no_text_goes_in_and_out_as_base64_and_out_as_a_hexdump() {
     assert_eq!(dump.lines().nth(3), Some(row));
     let Left { code, err, .. } = shelled.run(&["set", "-b", "/a", "no base64"]);
     assert_eq!(code, 1);
-    assert!(err.contains("no base64"), "{err}");
+    assert!(err.contains("invalid base64"), "{err}");
 }
 
 #[test]
@@ -176,7 +176,7 @@ fn a_value_is_decided_once() {
     assert_eq!((code, &out[..], &err[..]), (1, "", "Insufficient permission : /a/leader\n"));
     shelled.out(&["create", "/open", "x"]);
     let Left { code, out, err } = shelled.run(&["decide", "/open", "y"]);
-    let said = "/open: it can be changed, so it is no decided value\n";
+    let said = "/open: the node is writable, so it is not a decided value\n";
     assert_eq!((code, &out[..], &err[..]), (1, "", said));
     assert_eq!(shelled.run(&["decide", "/a/leader"]).code, 1);
 }

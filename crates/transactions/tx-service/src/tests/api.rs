@@ -35,13 +35,13 @@ async fn what_is_wrong_gets_a_clear_error() {
             "262144",
         ),
         (&format!("{steps}/stock/retry"), json!({}), 404, "no step"),
-        (&format!("{order}/branches"), json!({ "database": "bank" }), 404, "no database"),
-        (begin, json!({ "timeout": 3_601 }), 400, "no time of 0 to 3600"),
+        (&format!("{order}/branches"), json!({ "database": "bank" }), 404, "not a database"),
+        (begin, json!({ "timeout": 3_601 }), 400, "not a duration between 0 and 3600"),
         (begin, json!({ "timout": 1 }), 400, "unknown field"),
         (begin, json!({ "key": "k".repeat(201) }), 400, "200 bytes"),
         (begin, json!({ "retry": true }), 400, "needs a key"),
         ("/v1/transactions/999-1/commit", json!({}), 404, "999-1"),
-        ("/v1/transactions/x/commit", json!({}), 400, "no name of a transaction"),
+        ("/v1/transactions/x/commit", json!({}), 400, "not a transaction name"),
     ];
     for (path, body, status, text) in cases {
         let (told, answer) = server.post(path, &body).await;

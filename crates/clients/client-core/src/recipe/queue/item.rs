@@ -51,15 +51,19 @@ pub fn decode(layout: Layout, data: &Bytes) -> Result<Vec<Bytes>, &'static str> 
         return Ok(vec![data.clone()]);
     }
     let mut items = Vec::new();
-    let mut rest = data.strip_prefix(&VERSION[..]).ok_or("it has no data of Curator's queues")?;
+    let mut rest =
+        data.strip_prefix(&VERSION[..]).ok_or("the data is not in Curator's queue format")?;
     while let Some((&ITEM, item)) = rest.split_first() {
-        let (size, after) = item.split_first_chunk().ok_or("its data ends within an item")?;
-        let size = usize::try_from(i32::from_be_bytes(*size)).map_err(|_| "an item has no size")?;
-        let (item, after) = after.split_at_checked(size).ok_or("its data ends within an item")?;
+        let (size, after) =
+            item.split_first_chunk().ok_or("the data ends in the middle of an item")?;
+        let size = usize::try_from(i32::from_be_bytes(*size))
+            .map_err(|_| "an item has a negative size")?;
+        let (item, after) =
+            after.split_at_checked(size).ok_or("the data ends in the middle of an item")?;
         items.push(data.slice_ref(item));
         rest = after;
     }
-    if rest.first() == Some(&END) { Ok(items) } else { Err("its data has no end") }
+    if rest.first() == Some(&END) { Ok(items) } else { Err("the data has no end marker") }
 }
 
 #[cfg(test)]

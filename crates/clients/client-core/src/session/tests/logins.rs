@@ -81,7 +81,7 @@ fn a_refusal_ends_the_session_and_says_why() {
         assert_eq!(world.completed().len(), 1);
         why
     };
-    assert_eq!(refused(ErrorCode::AuthFailed.number(), None), "wrong name or password");
+    assert_eq!(refused(ErrorCode::AuthFailed.number(), None), "wrong username or password");
     assert!(refused(0, None).contains("JAAS"));
     assert!(refused(0, Some(b"nonsense")).contains("DIGEST-MD5"));
 }

@@ -100,7 +100,7 @@ fn a_peer_that_takes_nothing_is_cut_off_and_others_are_not_held_up() {
     let frame = Bytes::from(vec![1; 1 << 20]);
     (0..80).for_each(|_| host.send_now(link, frame.clone()));
     let reason = host.down(link);
-    assert!(reason.ends_with("the other side is too slow"), "{reason}");
+    assert!(reason.ends_with("the peer is too slow"), "{reason}");
     host.send_now(link, frame);
     host.assert_silent();
 }

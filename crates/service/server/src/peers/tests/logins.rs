@@ -152,7 +152,7 @@ fn who_does_not_log_in_is_refused_and_the_member_does_not_hear_of_it() {
     wait_for(&address);
     let mut wrong = host(Some("guess"), true, NEVER);
     wrong.dial(LinkId(1), &[&address]);
-    assert!(wrong.down(LinkId(1)).contains("it refuses the login of this server"));
+    assert!(wrong.down(LinkId(1)).contains("the peer rejected this server's authentication"));
     let magic = 0x5f24_3501_3501_edcc_u64.to_be_bytes();
     let huge = [&magic[..], &[0, 0, 0, 0, 0x7f, 0xff, 0xff, 0xff]].concat();
     for said in [&b"\0\0\0\x10some frame"[..], &huge, &magic[..3]] {

@@ -73,7 +73,7 @@ fn who_does_not_answer_in_time_is_given_up() {
     let mut host = Host::start_with(Duration::from_millis(50));
     let address = listener.local_addr().unwrap().to_string();
     host.dial(LINK, &[&address]);
-    assert_eq!(host.down(LINK), format!("no answer from {address} in 50 ms"));
+    assert_eq!(host.down(LINK), format!("no response from {address} within 50 ms"));
 }
 
 #[test]

@@ -227,7 +227,7 @@ fn a_lost_or_stray_write_before_the_mark_is_refused() {
     file.read_at(from, &mut bytes).unwrap();
     file.write_at(places[7].0, &bytes).unwrap();
     let error = recover(&disk).err().unwrap().to_string();
-    assert!(error.contains("belongs elsewhere"), "{error}");
+    assert!(error.contains("a misplaced record"), "{error}");
 }
 
 /// Ten entries that are durable, and a batch over many sectors that a crash met.

@@ -27,9 +27,9 @@ fn refusal(disk: &SimulatedDisk) -> String {
 #[test]
 fn a_missing_segment_is_named() {
     for (number, why) in [
-        (3, "there are segments before and after it"),
-        (1, "no checkpoint covers what it held"),
-        (4, "the segment before it says that it was there"),
+        (3, "segments before and after it exist"),
+        (1, "no checkpoint covers its entries"),
+        (4, "the previous segment refers to it"),
     ] {
         let disk = full_disk();
         disk.remove(&segment(number)).unwrap();
@@ -49,7 +49,9 @@ fn a_second_file_of_a_number_is_named() {
     disk.remove(&Path::new(DIR).join("journal.2")).unwrap();
     let bytes = disk.contents(&segment(2)).unwrap();
     disk.install(&segment(3), &bytes);
-    assert!(refusal(&disk).contains("journal.0000000000000003: is segment 2"));
+    assert!(
+        refusal(&disk).contains("journal.0000000000000003: its header says that it is segment 2")
+    );
 }
 
 #[test]
@@ -71,7 +73,7 @@ fn a_later_format_is_refused_as_such() {
     let mut bytes = disk.contents(&segment(2)).unwrap();
     bytes[11] = 2;
     disk.install(&segment(2), &bytes);
-    assert!(refusal(&disk).contains("journal format 2, this version knows 1"));
+    assert!(refusal(&disk).contains("journal format 2, but this release supports 1"));
 }
 
 #[test]

@@ -51,7 +51,7 @@ fn three_grow_to_five_and_shrink_again(kind: &Kind) -> Result<()> {
     ensemble.wait_for_all()?;
     ensemble.list(2, &five);
     ensemble.restart(2)?;
-    ensemble.wait_for_log(2, "the server lines are not in force yet")?;
+    ensemble.wait_for_log(2, "the server lines are not in effect yet")?;
     ensure!(ensemble.voters(2)? == [1, 2, 3], "conf shows the file");
     [3, 4].into_iter().try_for_each(|n| ensemble.start(n))?;
     for n in [1, 0] {

@@ -74,8 +74,10 @@ pub(super) const CHAINS: &[(&str, &[Certificate], Verdict)] = &[
     ("version-1", &[VERSION_1, CA], Accepted),
     ("version-1-below-intermediate", &[VERSION_1, CA, CA], Accepted),
     // Dates
-    ("expired", &[PEER.signed("-days -1"), CA], Refused("ends before it begins")),
-    ("expired-intermediate", &[PEER, CA.signed("-days -1"), CA], Refused("ends before it begins")),
+    ("expired", &[PEER.signed("-days -1"), CA], Refused("expires before it becomes valid")),
+    ("expired-intermediate", &[PEER, CA.signed("-days -1"), CA], Refused(
+        "expires before it becomes valid"
+    )),
     ("expired-root", &[PEER, CA.signed("-days -1")], Accepted),
     // Purposes
     ("for-clients", &[having("extendedKeyUsage=critical,clientAuth"), CA], Accepted),

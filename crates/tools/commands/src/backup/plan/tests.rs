@@ -37,7 +37,7 @@ fn only_differences_are_changed_parents_first_and_deleted_last() {
         create /a/new/x
         delete /a/old/x
         delete /a/old
-        change /a/b (access list)
+        change /a/b (ACL)
     "#]]
     .assert_eq(&plan(&backup, &there, ("/a", "/a")));
     assert_eq!(plan(&backup, &backup, ("/a", "/a")), "");

@@ -118,10 +118,10 @@ entry 2, term 2, 11/20/26, 6:37:24 PM UTC session 0x1000020a4a80000 cxid 0x1 zxi
 entry 3, term 2, 11/20/26, 6:37:24 PM UTC session 0x1000020a4a80000 cxid 0x2 zxid 0x3 create /a/b,,[31,s{'world,'anyone}],false,1
 truncate to 2, 1 void
 entry 3, term 3, control, zxid 0x2, 6 bytes
-entry 4, term 3, at zxid 0x3: no transaction (the record ends 7 bytes early), 1 bytes
+entry 4, term 3, at zxid 0x3: not a transaction (the record is 7 bytes too short), 1 bytes
 checkpoint 2, term 2, zxid 0x2, configuration of 5 bytes
 entry 5, term 3, at zxid 0x9: 11/20/26, 6:37:24 PM UTC session 0x1000020a4a80000 cxid 0x3 zxid 0x4 create /null,,[31,s{'world,'anyone}],false,2
-text announced, a state on its way: 64, term 5, zxid 0x500000001, configuration of 0 bytes
+text announced, a snapshot in transfer: 64, term 5, zxid 0x500000001, configuration of 0 bytes
 text other, 4 bytes
 text announced removed
 ";

@@ -111,7 +111,7 @@ fn nothing_is_written_without_a_way_and_a_backup() {
     assert!(out.contains("checksum mismatch at byte") && out.contains("CRC ERROR - "), "{out}");
     assert!(out.contains("create /a,iello,"), "{out}");
     assert!(out.contains("  --cut cuts the file after zxid 0x1\n"), "{out}");
-    assert!(out.ends_with("  --fix-checksums takes 1 transactions as they stand\n"), "{out}");
+    assert!(out.ends_with("  --fix-checksums accepts 1 transactions as they are\n"), "{out}");
     assert!(patient.repair(&[]).0.unwrap_err().contains("changes nothing"));
     for words in [&["--cut"][..], &["--chop", "0x2"], &["--fix-checksums"]] {
         let words = [&["inspect", "repair", text(&patient.path)], words].concat();
@@ -143,8 +143,8 @@ fn a_log_is_chopped_after_the_transaction_that_is_named() {
 fn a_chop_takes_damage_with_it_but_never_reaches_over_it() {
     let patient = Patient::of("digest.log.1");
     flip(&patient.path, position_of(&patient.path, b"world\0\0\0\x01"));
-    assert!(patient.refused(&["--chop", "0x18"]).contains("holds no transaction 0x18"));
-    assert!(patient.refused(&["--chop", "0x99"]).contains("holds no transaction 0x99"));
+    assert!(patient.refused(&["--chop", "0x18"]).contains(": no transaction 0x18"));
+    assert!(patient.refused(&["--chop", "0x99"]).contains(": no transaction 0x99"));
     patient.repaired(&["--chop", "0xb"]);
     assert_eq!(patient.count(), 11);
 
@@ -162,7 +162,7 @@ fn a_chop_names_the_files_that_hold_what_is_later() {
         fs::copy(testdata(from), dir.join(to)).unwrap();
     }
     let out = patient.repaired(&["--chop", "0x10"]);
-    assert!(out.contains("snapshot.18 holds what is later, too"), "{out}");
+    assert!(out.contains("snapshot.18 also contains later transactions"), "{out}");
     assert!(!out.contains("snapshot.0 "), "{out}");
 }
 
@@ -198,15 +198,15 @@ fn what_is_more_than_a_wrong_checksum_is_not_taken() {
     let hello = |patient: &Patient| checksum_at(&patient.path, b"hello");
     let patient = Patient::of("digest.log.1");
     flip(&patient.path, hello(&patient) + 10);
-    assert!(patient.refused(&["--fix-checksums"]).contains("no checksum can be mended"));
+    assert!(patient.refused(&["--fix-checksums"]).contains("no checksum can be fixed"));
     let patient = Patient::of("digest.log.1");
     let end = checksum_at(&patient.path, b"hello") - 1;
     flip(&patient.path, end);
-    assert!(patient.refused(&["--fix-checksums"]).contains("no checksum can be mended"));
+    assert!(patient.refused(&["--fix-checksums"]).contains("no checksum can be fixed"));
     for (field, said) in [(12 + 31, "not only the checksum"), (12 + 19, "does not follow 0x1")] {
         let patient = Patient::of("digest.log.1");
         flip(&patient.path, hello(&patient) + field);
-        assert!(patient.refused(&["--fix-checksums"]).contains("no checksum can be mended"));
+        assert!(patient.refused(&["--fix-checksums"]).contains("no checksum can be fixed"));
         let (verdict, out) = inspect(&["repair", text(&patient.path)]);
         assert_eq!(verdict, Ok(Verdict::Bad));
         assert!(out.contains(said), "{out}");
@@ -242,7 +242,7 @@ fn wherever_a_log_is_torn_its_good_part_is_kept() {
             continue; // torn between two records, or in the padding
         }
         assert_eq!(verdict, Ok(Verdict::Bad), "{len}: {out}");
-        if out.contains("no good record") {
+        if out.contains("no valid record") {
             assert!(patient.refused(&["--cut"]).contains("move the file away"));
             continue;
         }

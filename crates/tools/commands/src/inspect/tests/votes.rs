@@ -141,7 +141,7 @@ fn votes_are_told_slot_by_slot() {
     let (dir, _) = journal(&records(&transactions(2)));
     let printed = meanings(&good(&["journal", text(dir.path())]));
     let golden = "\
-checkpoint 0, behind slot 0, zxid 0x0, voters 3, of which 1 accept a value, learners 4
+checkpoint 0, after slot 0, zxid 0x0, voters 3, of which 1 accept a value, learners 4
 register round = 1
 register node = 3, promised ballot 1.3
 entry 1, votes in ballot 1.3
@@ -158,7 +158,7 @@ entry 4, votes in ballot 2.3
   slot 4: no-op, zxid 0x2
 entry 5, votes in ballot 2.3
   slot 5: 1 accept a value from now on, zxid 0x2
-register chosen = 5, all up to slot 5 is chosen
+register chosen = 5, all slots up to 5 are chosen
 1 segments, the records end in journal.0000000000000001 at byte 1288
 ";
     assert_eq!(printed, golden);
@@ -175,7 +175,7 @@ Ballots: 1.3 to 2.3
 Voted again: 3 slots
 Promises: 2, of which 2 for its own ballots
 Promised: 2.3
-Checkpoint: 0, behind slot 0, zxid 0x0, voters 3, of which 1 accept a value, learners 4
+Checkpoint: 0, after slot 0, zxid 0x0, voters 3, of which 1 accept a value, learners 4
 ";
     assert!(printed.contains(golden), "{printed}");
 }
@@ -206,9 +206,9 @@ fn a_state_on_its_way_is_told_by_its_slot_and_members() {
     let (dir, _) = journal(&records);
     let printed = meanings(&good(&["journal", text(dir.path())]));
     let golden = "
-entry 6, no votes: the log begins anew behind it
-text announced, a state on its way: 6, behind slot 1, zxid 0x7, voters 1,2,3, of which 2 accept a value
-checkpoint 6, behind slot 1, zxid 0x7, voters 1,2,3, of which 2 accept a value
+entry 6, no votes: the log restarts after this entry
+text announced, a snapshot in transfer: 6, after slot 1, zxid 0x7, voters 1,2,3, of which 2 accept a value
+checkpoint 6, after slot 1, zxid 0x7, voters 1,2,3, of which 2 accept a value
 ";
     assert!(printed.contains(golden), "{printed}");
 }
@@ -224,8 +224,8 @@ fn entries_that_hold_no_votes_are_told_apart() {
     assert_eq!(verdict, Ok(Verdict::Bad));
     for line in [
         " entry 6, no votes (it is shorter than its fields), 20 bytes\n",
-        " entry 7, no votes (it is of another kind), 24 bytes\n",
-        "\n2 entries hold no votes: a member that needs them does not start\n",
+        " entry 7, no votes (wrong entry type), 24 bytes\n",
+        "\n2 entries contain no valid votes: a member that needs them will not start\n",
     ] {
         assert!(printed.contains(line), "{line} in {printed}");
     }

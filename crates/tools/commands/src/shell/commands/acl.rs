@@ -54,6 +54,6 @@ async fn set_all(
     }
     match failed {
         0 => Ok(()),
-        failed => Err(Failure::Said(format!("{failed} nodes kept their access lists"))),
+        failed => Err(Failure::Said(format!("the ACLs of {failed} nodes were not changed"))),
     }
 }

@@ -148,7 +148,7 @@ pub(crate) async fn import(shell: &mut Shell, parsed: &Parsed) -> Result<(), Fai
     let export: Export =
         serde_json::from_slice(&bytes).map_err(|error| format!("{file}: {error}"))?;
     if export.quorate_export != FORM {
-        return Err(Failure::Said(format!("{file}: of another form than {FORM}")));
+        return Err(Failure::Said(format!("{file}: not in the format {FORM}")));
     }
     let root = parsed.word(1).unwrap_or(&export.root).to_owned();
     let (client, overwrite) = (shell.client()?, parsed.has("f"));

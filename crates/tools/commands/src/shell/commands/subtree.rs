@@ -99,7 +99,7 @@ pub(crate) async fn find(shell: &mut Shell, parsed: &Parsed) -> Result<(), Failu
         }
     }
     if unread > 0 {
-        tell(&format!("{unread} nodes may not be read"));
+        tell(&format!("no permission to read {unread} nodes"));
     }
     Ok(())
 }

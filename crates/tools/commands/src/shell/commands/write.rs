@@ -72,7 +72,7 @@ pub(crate) async fn set(shell: &mut Shell, parsed: &Parsed) -> Result<(), Failur
     let path = parsed.path(0);
     let text = parsed.word(1).unwrap_or_default();
     let data = if parsed.has("b") {
-        BASE64_STANDARD.decode(text).map_err(|error| format!("no base64: {error}"))?
+        BASE64_STANDARD.decode(text).map_err(|error| format!("invalid base64: {error}"))?
     } else {
         text.as_bytes().to_vec()
     };

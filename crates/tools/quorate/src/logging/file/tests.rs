@@ -85,7 +85,7 @@ fn lines_go_to_stderr_while_the_file_cannot_be_written() {
     log.write_all(b"two\n").unwrap();
     stderr.flush(Duration::from_mins(1));
     let lines = String::from_utf8(heard.0.lock().unwrap().clone()).unwrap();
-    assert!(lines.ends_with("the log goes here instead\none\ntwo\n"), "{lines}");
+    assert!(lines.ends_with("logging to stderr instead\none\ntwo\n"), "{lines}");
     fs::remove_file(dir.path().join("blocked")).unwrap();
     log.retry_at = Some(Instant::now() - RETRY);
     log.write_all(b"three\n").unwrap();

@@ -127,8 +127,8 @@ fn what_no_engine_writes_is_refused_and_named() {
     for (record, named) in [
         (Record::Entry { at, bytes: &long[..16] }, "a slot"),
         (Record::Entry { at, bytes: &unknown }, "a slot"),
-        (Record::Checkpoint { at, state: &long[..15] }, "where the log begins"),
-        (Record::Text { name: ANNOUNCED, text: Some("no hexadecimals") }, "an announced state"),
+        (Record::Checkpoint { at, state: &long[..15] }, "the start of the log"),
+        (Record::Text { name: ANNOUNCED, text: Some("no hexadecimals") }, "an announced snapshot"),
     ] {
         let disk = with(&record);
         for _ in 0..2 {
