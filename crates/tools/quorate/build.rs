@@ -1,7 +1,7 @@
-//! Records when the binary was built, for the version that clients are shown. `SOURCE_DATE_EPOCH`
-//! sets the time, so that two builds can be equal byte for byte.
+//! Records the build time, for the version string that clients see. `SOURCE_DATE_EPOCH` overrides
+//! the time, for reproducible builds.
 //!
-//! It also has the linker make a release binary smaller, where that works.
+//! It also enables linker options that shrink a release binary, where they are supported.
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -31,12 +31,13 @@ fn main() {
     }
 }
 
-/// LLD, mold and gold have this option, and GNU ld refuses it.
+/// LLD, mold and gold support this option; GNU ld rejects it.
 const MERGE_FUNCTIONS: &str = "-Wl,--icf=all";
-/// Only glibc from 2.36 on loads such a program, so the probe must also run.
+/// Only glibc 2.36 and later can load such a program, so the probe must also be run.
 const PACK_RELOCATIONS: &str = "-Wl,-z,pack-relative-relocs";
 
-/// A small program, if the linker of this build makes it with this option.
+/// Links a trivial program with this option. Returns its path if the linker of this build accepts
+/// the option.
 fn probe(option: &str) -> Option<PathBuf> {
     let variable = std::env::var_os;
     let program = PathBuf::from(variable("OUT_DIR")?).join("probe");

@@ -1,6 +1,6 @@
-//! How a server is reached: over TLS or not, with a login or without.
+//! Connection settings for a server: optional TLS and optional SASL authentication.
 //!
-//! The settings are those of ZooKeeper's client properties, as for `quorate shell`.
+//! The settings come from a ZooKeeper client properties file, as for `quorate shell`.
 
 use anyhow::{Context, Result, bail};
 use quorate_client::Properties;
@@ -12,11 +12,11 @@ use std::path::Path;
 use std::sync::Arc;
 use tls::rustls::ClientConfig;
 
-/// What connections need besides an address.
+/// The TLS configuration and credentials for connections.
 #[derive(Clone, Default)]
 pub struct Access {
     pub(crate) tls: Option<Arc<ClientConfig>>,
-    /// What proves a user to servers.
+    /// The credentials for SASL authentication.
     login: Option<Arc<dyn Credentials>>,
 }
 
@@ -31,10 +31,11 @@ impl Access {
     /// Reads a file of client properties.
     ///
     /// # Errors
-    /// If the file, or one that it names, cannot be used.
+    /// If the file, or a file that it refers to, is unreadable or invalid.
     pub fn read(path: &Path) -> Result<Access> {
         let properties = Properties::read(path)?;
-        // Each connection would ask, and the responder be measured.
+        // Every connection would query the revocation responder, so the benchmark would measure the
+        // responder.
         let asks = |tls: &Options| tls.revocation_online != Online::Off;
         if properties.tls.as_ref().is_some_and(asks) {
             bail!(
@@ -46,16 +47,18 @@ impl Access {
         Ok(Access { tls: tls.map(|tls| tls.config()), login: properties.credentials()? })
     }
 
-    /// Whether connections are just sockets, as they are without a file.
+    /// Whether connections use neither TLS nor SASL, which is the default without a properties
+    /// file.
     pub(crate) fn is_plain(&self) -> bool {
         self.tls.is_none() && self.login.is_none()
     }
 
-    /// The client's side of a login at the server with this name, if there is to be one. The first of
-    /// a thousand may wait for a Kerberos server, and the others take its ticket.
+    /// Starts the client side of SASL authentication with `host`, if credentials are configured.
+    /// With Kerberos the first connection may wait for the KDC, and later connections reuse its
+    /// ticket.
     ///
     /// # Errors
-    /// If the system has no random numbers, or there is no ticket.
+    /// If the system cannot provide random numbers, or no ticket can be obtained.
     pub(crate) fn begin_login(&self, host: &str) -> io::Result<Option<Box<dyn Initiator>>> {
         let Some(login) = &self.login else { return Ok(None) };
         let mut random = [0; 16];

@@ -16,7 +16,7 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-/// Measure any ZooKeeper server.
+/// Benchmark any ZooKeeper server.
 #[derive(Debug, Args)]
 pub struct Arguments {
     #[command(subcommand)]
@@ -34,7 +34,7 @@ enum Command {
         #[command(flatten)]
         reports: Reports,
     },
-    /// Run the standard workloads against one server, or two in turn
+    /// Run the standard workloads against one server, or alternately against two
     Suite {
         #[command(flatten)]
         servers: Servers,
@@ -43,11 +43,11 @@ enum Command {
         #[command(flatten)]
         reports: Reports,
     },
-    /// Run one workload against two servers in turn, and print ratios
+    /// Run one workload alternately against two servers, and print the ratios
     Compare {
         #[command(flatten)]
         servers: Servers,
-        /// Rounds: A B, A B, ...
+        /// Number of rounds; each round measures A, then B
         #[arg(long, default_value_t = 2)]
         rounds: usize,
         #[command(flatten)]
@@ -55,31 +55,32 @@ enum Command {
         #[command(flatten)]
         reports: Reports,
     },
-    /// Print the standard workloads
+    /// List the standard workloads
     List,
 }
 
 #[derive(Debug, Args)]
 struct Start {
-    /// Where servers that are started here keep their data [default: the directory for temporary
-    /// files]
+    /// Parent directory for the data of servers that the benchmark starts [default: the system's
+    /// temporary directory]
     #[arg(long, value_name = "DIR")]
     data_parent: Option<PathBuf>,
-    /// Adds a line to the zoo.cfg of servers that are started here; may be repeated
+    /// Add a line to the zoo.cfg of servers that the benchmark starts; may be repeated
     #[arg(long = "set", value_name = "KEY=VALUE")]
     lines: Vec<String>,
-    /// Properties of ZooKeeper's client, for TLS and logins
+    /// ZooKeeper client properties file, for TLS and SASL authentication
     #[arg(long, value_name = "FILE")]
     client_configuration: Option<PathBuf>,
 }
 
 #[derive(Debug, Args)]
 struct One {
-    /// `HOST:PORT`, or `HOST:PORT:PID`, several separated by commas; the costs of processes with a
-    /// pid are told
+    /// Comma-separated list of `HOST:PORT` or `HOST:PORT:PID`; with a PID, the resource usage of
+    /// that process is reported too
     #[arg(value_name = "SERVER", required_unless_present = "cmd")]
     server: Option<String>,
-    /// Starts the server for the measurement: a shell command in which {cfg} is its zoo.cfg
+    /// Shell command that starts the server for the benchmark; {cfg} is replaced by the path of its
+    /// zoo.cfg
     #[arg(long, value_name = "COMMAND", conflicts_with = "server")]
     cmd: Option<String>,
     #[command(flatten)]
@@ -88,16 +89,16 @@ struct One {
 
 #[derive(Debug, Args)]
 struct Servers {
-    /// Server A: `HOST:PORT`, or `HOST:PORT:PID`, several separated by commas
+    /// Server A: comma-separated list of `HOST:PORT` or `HOST:PORT:PID`
     #[arg(long, value_name = "SERVER", required_unless_present = "a_cmd")]
     a: Option<String>,
-    /// Server B
+    /// Server B, in the same form as server A
     #[arg(long, value_name = "SERVER")]
     b: Option<String>,
-    /// Starts server A: a shell command in which {cfg} is its zoo.cfg
+    /// Shell command that starts server A; {cfg} is replaced by the path of its zoo.cfg
     #[arg(long, value_name = "COMMAND", conflicts_with = "a")]
     a_cmd: Option<String>,
-    /// Starts server B
+    /// Shell command that starts server B
     #[arg(long, value_name = "COMMAND", conflicts_with = "b")]
     b_cmd: Option<String>,
     #[command(flatten)]
@@ -106,19 +107,20 @@ struct Servers {
 
 #[derive(Debug, Args)]
 struct Rows {
-    /// Rows to run, separated by commas; a part of a name chooses all that have it [default: all]
+    /// Comma-separated workloads to run; each value selects all workloads whose name contains it
+    /// [default: all]
     #[arg(long, value_name = "NAMES", value_delimiter = ',')]
     only: Vec<String>,
-    /// Rounds: A B, A B, ...
+    /// Number of rounds; each round measures A, then B
     #[arg(long, default_value_t = 2)]
     rounds: usize,
-    /// Seconds that count, of each row and round
+    /// Seconds to measure, per workload and round
     #[arg(long, short = 's', default_value_t = 5.0)]
     seconds: f64,
-    /// Seconds before counting begins
+    /// Seconds of warm-up before the measurement starts
     #[arg(long, default_value_t = 2.0)]
     warm_up: f64,
-    /// Threads of the load generator
+    /// Number of load generator threads
     #[arg(long, default_value_t = 1)]
     threads: usize,
 }
@@ -126,15 +128,16 @@ struct Rows {
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Reports")]
 struct Reports {
-    /// Writes everything as JSON to this file; - is stdout, in place of the text
+    /// Write the full results as JSON to this file; - writes them to stdout instead of the text
+    /// report
     #[arg(long, value_name = "FILE")]
     json: Option<PathBuf>,
-    /// Plots throughput and latency over time to this file, SVG or .html
+    /// Plot throughput and latency over time to this file: SVG, or HTML if the name ends in .html
     #[arg(long, value_name = "FILE")]
     plot: Option<PathBuf>,
 }
 
-/// Runs `quorate bench`. The exit code is 0 if everything was measured, and 1 if not, or if no
+/// Runs `quorate bench`. The exit code is 0 on success, and 1 if a measurement failed or no
 /// operation succeeded.
 #[must_use]
 pub fn run(arguments: &Arguments) -> ExitCode {
@@ -213,13 +216,13 @@ fn run_rows(servers: &Servers, rows: &[Row], rounds: usize, reports: &Reports) -
     reports.write(&words, &comparisons, &plotted)
 }
 
-/// The table of one server, below its name.
+/// Formats the results table of one server, headed by its name.
 fn side(label: &str, server: Option<&String>, rows: &[(String, Vec<Outcome>)]) -> String {
     let server = server.map_or("", String::as_str);
     format!("{label}: {server}\n{}\n", comparison::table(rows))
 }
 
-/// The line that is printed when a row is done, while others have yet to run.
+/// Formats the progress line that is printed after each workload.
 fn progress_of(name: &str, a: &[Outcome], b: &[Outcome]) -> String {
     let rates = |side: &[Outcome]| {
         let rates: Vec<_> = side.iter().map(|o| text::count(o.operations_per_s)).collect();

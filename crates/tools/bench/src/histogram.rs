@@ -1,16 +1,17 @@
 //! Counts latencies in buckets whose width grows with their value.
 //!
-//! It takes nanoseconds, and returns counts, means and percentiles. The width of a bucket is at
-//! most 1/128 of its value, so a percentile is less than 1 % too high. To record a value takes one
-//! index and one increment. Source: the layout of Gil Tene's HdrHistogram.
+//! The histogram records nanoseconds, and reports counts, means and percentiles. The width of a
+//! bucket is at most 1/128 of its value, so a percentile is less than 1 % too high. Recording a
+//! value costs one index computation and one increment. Source: the layout of Gil Tene's
+//! HdrHistogram.
 
-/// The number of buckets per power of two, as a power of two.
+/// The base-2 logarithm of the number of buckets per power of two.
 const PRECISION_BITS: u32 = 7;
-/// All values from this power of two on share the last bucket: 2^38 ns are 275 s.
+/// All values from this power of two upward share the last bucket: 2^38 ns is 275 s.
 const VALUE_BITS_MAX: u32 = 38;
 const BUCKETS: usize = ((VALUE_BITS_MAX - PRECISION_BITS + 1) as usize) << PRECISION_BITS;
 
-/// Counts of values in nanoseconds.
+/// A histogram of durations in nanoseconds.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Histogram {
     counts: Vec<u64>,
@@ -26,7 +27,7 @@ impl Default for Histogram {
 }
 
 impl Histogram {
-    /// Counts one value, in ns.
+    /// Records one value, in ns.
     #[inline]
     pub fn record(&mut self, value: u64) {
         self.counts[bucket(value)] += 1;
@@ -35,7 +36,7 @@ impl Histogram {
         self.max = self.max.max(value);
     }
 
-    /// Adds everything that `other` has counted.
+    /// Adds all values recorded in `other`.
     pub fn merge(&mut self, other: &Histogram) {
         for (mine, theirs) in self.counts.iter_mut().zip(&other.counts) {
             *mine += theirs;
@@ -86,8 +87,8 @@ fn bucket(value: u64) -> usize {
     if bits <= PRECISION_BITS {
         return value as usize;
     }
-    // The leading bit gives the power of two, and the PRECISION_BITS below it the bucket within
-    // that.
+    // The leading bit selects the power of two, and the next PRECISION_BITS bits select the bucket
+    // within it.
     let shift = bits - 1 - PRECISION_BITS;
     ((shift as usize) << PRECISION_BITS) + (value >> shift) as usize
 }

@@ -1,8 +1,13 @@
-//! `quorate bench`: puts load on any ZooKeeper server, and measures what the server makes of it.
+//! `quorate bench`: generates load against any ZooKeeper server and measures its performance.
 //!
-//! The load generator must cost less than what it measures. So it sends requests from prepared
-//! templates, with one epoll loop for many connections, and counts latencies in histograms. It also
-//! reports the CPU time of itself and of the servers. README.md describes the JSON.
+//! The load generator must be cheaper than the server that it measures. It therefore sends requests
+//! from prebuilt templates, drives many connections from one epoll loop, and records latencies in
+//! histograms. It also reports its own CPU time and that of the servers. README.md describes the
+//! JSON output.
+//!
+//! # Invariants
+//! - The load generator does not allocate per request.
+//! - Every error reply is counted.
 
 mod access;
 mod command;

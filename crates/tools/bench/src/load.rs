@@ -1,4 +1,4 @@
-//! The load: makes requests from a plan, sends them, and counts the replies.
+//! The load generator: builds requests from a plan, sends them, and counts the replies.
 
 pub mod keys;
 pub mod pace;

@@ -1,5 +1,5 @@
-//! One measurement: makes the nodes, runs the workers, collects counts and costs, and removes the
-//! nodes.
+//! One measurement: creates the nodes, runs the workers, collects counters and resource usage, and
+//! removes the nodes.
 
 use crate::histogram::Histogram;
 use crate::load::plan::Load;
@@ -16,10 +16,10 @@ use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// Runs `load` on `target`. Reports call the workload `name`.
+/// Runs `load` against `target`. `name` is the workload's name in reports.
 ///
 /// # Errors
-/// If the server does not answer, refuses sessions, or the nodes cannot be created.
+/// If the server does not respond or refuses sessions, or the nodes cannot be created.
 pub fn measure(name: &str, load: &Load, target: &Target) -> Result<Outcome> {
     load.validate().map_err(anyhow::Error::msg)?;
     process::require_files(load.connections)?;
@@ -28,7 +28,7 @@ pub fn measure(name: &str, load: &Load, target: &Target) -> Result<Outcome> {
     preparation.make(load, &root)?;
     preparation.close()?;
     let gathered = run(name, load, target, &root);
-    // One session for both steps could expire while the load runs.
+    // Use a new session: one kept from the preparation could expire while the load runs.
     let mut preparation = Preparation::connect(target)?;
     preparation.remove(&root).context("nodes of the measurement are left behind")?;
     preparation.close()?;
@@ -55,7 +55,7 @@ fn run(name: &str, load: &Load, target: &Target, root: &str) -> Result<Outcome> 
     })
 }
 
-/// Runs a worker on a thread of its own.
+/// The body of a worker thread.
 fn work(
     load: &Load,
     target: &Target,
@@ -67,37 +67,37 @@ fn work(
 ) {
     match Worker::new(load, target, root, numbers, origin) {
         Ok(worker) => worker.run(tell, timing),
-        // The receiver is gone if the measurement was given up.
+        // The receiver has been dropped if the measurement was aborted.
         Err(error) => drop(tell.send(News::Failed(error.into()))),
     }
 }
 
-/// The results of a measurement that is running.
+/// Collects the results of a running measurement.
 struct Gathering<'a> {
     name: &'a str,
     load: &'a Load,
     target: &'a Target,
     origin: Instant,
     timing: Timing,
-    /// The counts of each interval, summed over all workers.
+    /// The counters of each interval, summed over all workers.
     intervals: BTreeMap<usize, Tally>,
-    /// How many workers have not ended yet.
+    /// How many workers are still running.
     running: usize,
     ended_at: u64,
     last_error: Option<String>,
-    /// The memory of all servers before there were sessions, in bytes.
+    /// The resident memory of all servers before any session was opened, in bytes.
     at_rest: u64,
     progress: Progress,
 }
 
-/// The costs up to one moment.
+/// The resource usage up to a point in time.
 struct Sample {
     client_cpu: f64,
     servers: Vec<Usage>,
 }
 
 impl Sample {
-    /// The memory of all servers, in bytes.
+    /// The resident memory of all servers, in bytes.
     fn resident(&self) -> u64 {
         self.servers.iter().map(|usage| usage.resident).sum()
     }
@@ -135,8 +135,8 @@ impl<'a> Gathering<'a> {
         self.listen(news, None)?;
         let after = self.sample()?;
         self.progress.finish();
-        // All sessions must be closed before the nodes are removed. The channel ends when all
-        // workers have done so.
+        // All sessions must be closed before the nodes are removed. The channel disconnects when
+        // all workers have closed theirs.
         while let Ok(news) = news.recv() {
             if let News::Failed(error) = news {
                 return Err(error);
@@ -145,7 +145,7 @@ impl<'a> Gathering<'a> {
         Ok(self.outcome(&before, &after))
     }
 
-    /// Takes messages of the workers, until a moment or until all workers have ended.
+    /// Receives worker messages until the time `until`, or until all workers have ended.
     fn listen(&mut self, news: &Receiver<News>, until: Option<u64>) -> Result<()> {
         while self.running > 0 {
             let left = match until {
@@ -172,7 +172,7 @@ impl<'a> Gathering<'a> {
         let Some(number) = number else { return };
         let slots = self.load.kind.slots().len();
         self.intervals.entry(number).or_insert_with(|| Tally::new(slots)).merge(tally);
-        // All workers have finished the interval before this one.
+        // All workers have finished the previous interval.
         if let Some(tally) = number.checked_sub(1).and_then(|before| self.intervals.get(&before)) {
             let seconds = self.timing.interval as f64 / 1e9;
             self.progress.show(&point(tally, self.load.kind.counted(), number, seconds));
@@ -248,7 +248,7 @@ fn ns(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }
 
-/// How many points a plot has.
+/// The number of points in a plot.
 const INTERVALS: f64 = 50.0;
 /// The shortest interval in s.
 const INTERVAL_MIN: f64 = 0.1;

@@ -1,7 +1,6 @@
-//! Creates the nodes that a load works on, and removes them afterwards.
+//! Creates the nodes that a load uses, and removes them afterwards.
 //!
-//! It uses one blocking connection with a pipeline of requests. Any reply with an error ends the
-//! preparation.
+//! It pipelines requests over one blocking connection. Any error reply aborts the preparation.
 
 use crate::load::channel::server_name;
 use crate::load::connection::handshake;
@@ -20,14 +19,14 @@ use tls::rustls::{ClientConnection, StreamOwned};
 use wire::{ConnectResponse, DeleteRequest, ErrorCode, MULTI_END, MultiHeader, OpCode};
 use wire::{ReplyHeader, RequestHeader, Strings};
 
-/// A connection, encrypted or not.
+/// A connection, with or without TLS.
 trait Stream: Read + Write {}
 impl<T: Read + Write> Stream for T {}
 
-/// A session for preparations.
+/// A session for setup and cleanup.
 pub(crate) struct Preparation {
     stream: Box<dyn Stream>,
-    /// Frames to send, and their number.
+    /// The frames to send; `unanswered` is their number.
     out: Vec<u8>,
     unanswered: usize,
 }
@@ -70,7 +69,7 @@ impl Preparation {
         }
     }
 
-    /// Creates the nodes of a load under `root`. `traffic` describes their names.
+    /// Creates the nodes of a load under `root`. The `traffic` module describes their names.
     pub(crate) fn make(&mut self, load: &Load, root: &str) -> Result<()> {
         self.remove(root)?;
         self.create(root, b"")?;
@@ -94,7 +93,7 @@ impl Preparation {
         Ok(())
     }
 
-    /// Removes the nodes of [`Preparation::make`] and of the load. It is no error if there are
+    /// Removes the nodes created by [`Preparation::make`] and by the load. Succeeds if there are
     /// none.
     pub(crate) fn remove(&mut self, root: &str) -> Result<()> {
         let Some(entries) = self.children(root)? else { return Ok(()) };
@@ -108,7 +107,7 @@ impl Preparation {
         self.delete_all(parent, &[name.to_owned()])
     }
 
-    /// Ends the session.
+    /// Closes the session.
     pub(crate) fn close(mut self) -> Result<()> {
         Template::close().emit(1, &mut self.out, || 0);
         self.unanswered += 1;
@@ -167,7 +166,7 @@ impl Preparation {
         if self.unanswered >= PIPELINE { self.settle(&[]) } else { Ok(()) }
     }
 
-    /// Sends the prepared frames, and reads the replies.
+    /// Sends the queued frames, and reads the replies.
     fn settle(&mut self, tolerated: &[ErrorCode]) -> Result<()> {
         self.send()?;
         for _ in 0..std::mem::take(&mut self.unanswered) {
@@ -204,12 +203,12 @@ pub(crate) fn error_name(code: i32) -> String {
 
 /// The session timeout in ms. It is long enough to delete many nodes.
 const SESSION_TIMEOUT_MS: u32 = 30_000;
-/// A server that has not answered for so long counts as dead.
+/// A server that does not respond within this time is considered dead.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(60);
-/// How many requests are sent before their replies are read. The socket's buffers must hold all of
-/// these.
+/// How many requests are sent before their replies are read. They must all fit in the socket
+/// buffers.
 const PIPELINE: usize = 100;
-/// A multi with so many deletes is far below ZooKeeper's limit of 1 MiB for a frame.
+/// A multi with this many deletes is far below ZooKeeper's frame limit of 1 MiB.
 const DELETES_PER_MULTI: usize = 200;
-/// The longest reply. A list of ten million children fits.
+/// The maximum reply size. A list of ten million children fits.
 const FRAME_SIZE_MAX: usize = 1 << 30;

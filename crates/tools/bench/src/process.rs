@@ -1,23 +1,23 @@
-//! Reads what processes cost, CPU time and memory, from `/proc`, and raises this process's limit of
-//! open files.
+//! Reads the CPU time and memory usage of processes from `/proc`, and raises this process's open
+//! file limit.
 
 use anyhow::{Context, Result, ensure};
 use rustix::process::{Resource, Rlimit};
 use rustix::time::ClockId;
 use std::fs;
 
-/// What a process has used so far.
+/// The resource usage of a process so far.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct Usage {
     /// CPU time of all threads, user and system, in s.
     pub(crate) cpu: f64,
-    /// Resident memory now, in bytes.
+    /// Current resident memory, in bytes.
     pub(crate) resident: u64,
-    /// The most resident memory that the process ever had, in bytes.
+    /// Peak resident memory, in bytes.
     pub(crate) resident_peak: u64,
 }
 
-/// What the process `pid` has used.
+/// Reads the resource usage of the process `pid`.
 pub(crate) fn usage(pid: u32) -> Result<Usage> {
     let read = |name: &str| {
         fs::read_to_string(format!("/proc/{pid}/{name}")).with_context(|| format!("process {pid}"))
@@ -37,15 +37,14 @@ pub(crate) fn own_cpu() -> f64 {
     time.tv_sec as f64 + time.tv_nsec as f64 / 1e9
 }
 
-/// Lets this process, and the servers that it starts, open as many files as the system allows.
+/// Raises the open file limit to the hard limit, for this process and the servers that it starts.
 pub(crate) fn raise_file_limit() {
     let Rlimit { maximum, .. } = rustix::process::getrlimit(Resource::Nofile);
-    // If the system refuses, the old limit remains, and `require_files` reports it if it is too
-    // low.
+    // If this fails, the old limit remains, and `require_files` reports it if it is too low.
     let _ = rustix::process::setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
 }
 
-/// Fails if this process may not open so many connections.
+/// Fails if the open file limit is too low for this many connections.
 pub(crate) fn require_files(connections: usize) -> Result<()> {
     let limit = rustix::process::getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
     ensure!(
@@ -55,11 +54,11 @@ pub(crate) fn require_files(connections: usize) -> Result<()> {
     Ok(())
 }
 
-/// How many files are open beside the connections, with some room.
+/// The number of files that are open in addition to the connections, with some margin.
 const FILES_BESIDE: u64 = 32;
 
-/// The fields utime and stime of a `stat` line. They are fields 14 and 15. They are counted from
-/// the end of the name, since a name may contain anything.
+/// Sums utime and stime, fields 14 and 15 of a `stat` line. Fields are counted from the end of the
+/// process name, since the name may contain any character.
 fn cpu_ticks(stat: &str) -> Option<u64> {
     let (_, fields) = stat.rsplit_once(')')?;
     let mut fields = fields.split_whitespace().skip(11);

@@ -1,10 +1,10 @@
-//! Shows on a terminal how a measurement goes, in one line.
+//! Shows the progress of a measurement in one terminal line.
 
 use crate::report::outcome::Point;
 use crate::report::text::{count, duration};
 use std::io::{IsTerminal, Write, stderr};
 
-/// Rewrites one line of stderr, if that is a terminal.
+/// Rewrites one line of stderr, if stderr is a terminal.
 pub(crate) struct Progress {
     title: String,
     is_shown: bool,
@@ -18,7 +18,7 @@ impl Progress {
     pub(crate) fn show(&self, point: &Point) {
         if self.is_shown {
             let line = line(&self.title, point);
-            // The measurement goes on if the terminal is gone.
+            // The measurement continues even if the terminal was closed.
             let _ = write!(stderr(), "\r\x1b[K{line}");
             let _ = stderr().flush();
         }

@@ -1,8 +1,8 @@
-//! The standard workloads, by which Quorate's performance is reported.
+//! The standard workloads, which are used to report Quorate's performance.
 
 use crate::load::plan::{DEFAULT, Kind, Load};
 
-/// A workload with a name.
+/// A named workload.
 #[derive(Clone, Debug)]
 pub struct Row {
     /// The name on the command line and in reports.
@@ -11,7 +11,7 @@ pub struct Row {
     pub load: Load,
 }
 
-/// All standard workloads. Their length and warm-up are the defaults.
+/// All standard workloads, with the default duration and warm-up.
 #[must_use]
 pub fn rows() -> Vec<Row> {
     let row = |name, kind, connections, window| Row {
@@ -49,8 +49,8 @@ pub fn rows() -> Vec<Row> {
     ]
 }
 
-/// The session timeout of the idle sessions. It is so short that each of them sends pings within a
-/// measurement.
+/// The session timeout of the idle sessions. It is short enough for every session to send pings
+/// during a measurement.
 const IDLE_TIMEOUT_MS: u32 = 6000;
 
 #[cfg(test)]

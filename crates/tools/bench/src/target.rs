@@ -1,8 +1,8 @@
-//! The servers to measure. They are given by their addresses, or a command starts one for the time
-//! of the measurement.
+//! The servers to measure: either running servers given by address, or a server that a command
+//! starts for the duration of the measurement.
 //!
-//! Invariant: when a [`Target`] is dropped, the server that it has started ends, and its directory
-//! is removed.
+//! Invariant: dropping a [`Target`] stops the server that it started, and removes that server's
+//! directory.
 
 use crate::access::Access;
 use crate::load::channel::name_of;
@@ -23,11 +23,11 @@ pub struct Target {
     pub label: String,
     /// The addresses over which the connections are spread.
     pub hosts: Vec<SocketAddr>,
-    /// The names under which these were found: a certificate must have them.
+    /// The host names that resolved to `hosts`. The servers' certificates must match them.
     pub(crate) names: Vec<String>,
-    /// What connections need besides an address.
+    /// The TLS configuration and credentials for connections.
     pub access: Access,
-    /// The processes whose costs are measured.
+    /// The processes whose resource usage is measured.
     pub pids: Vec<u32>,
     started: Option<Started>,
 }
@@ -39,10 +39,10 @@ struct Started {
 }
 
 impl Target {
-    /// Reads `HOST:PORT[:PID][,...]`.
+    /// Parses `HOST:PORT[:PID][,...]`.
     ///
     /// # Errors
-    /// If `text` has another form, or a name has no address.
+    /// If `text` is malformed, or a host name does not resolve.
     pub fn parse(label: &str, text: &str) -> Result<Target> {
         let mut target = Target {
             label: if label.is_empty() { text.to_owned() } else { label.to_owned() },
@@ -64,10 +64,10 @@ impl Target {
     }
 
     /// Starts a server. `{cfg}` in `command` is replaced by the path of a new `zoo.cfg`, to which
-    /// `lines` are added. The data is in a new directory under `parent`.
+    /// `lines` are appended. The data is stored in a new directory under `parent`.
     ///
     /// # Errors
-    /// If the server does not serve within a minute. The message then has the end of its log.
+    /// If the server is not serving within a minute. The message then includes the tail of its log.
     pub fn start(label: &str, command: &str, parent: &Path, lines: &[String]) -> Result<Target> {
         let directory = tempfile::Builder::new().prefix("quorate-bench-").tempdir_in(parent)?;
         let port = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()?.port();
@@ -139,14 +139,15 @@ impl Drop for Target {
             }
             thread::sleep(POLL_INTERVAL);
         }
-        // The server did not end by itself. An error here means that it has ended meanwhile.
+        // The server did not exit on SIGTERM. An error here means that it has exited in the
+        // meantime.
         let _ = started.child.kill();
         let _ = started.child.wait();
     }
 }
 
-/// The first address of a name at which a server answers. If none does, it is the first one, so
-/// that the error names that.
+/// Picks the first resolved address that accepts a connection. If none does, returns the first
+/// address, so that the later error names it.
 fn answering(found: &[SocketAddr]) -> Option<SocketAddr> {
     let answers =
         |address: &&SocketAddr| TcpStream::connect_timeout(address, ANSWER_TIME_MAX).is_ok();
@@ -154,8 +155,8 @@ fn answering(found: &[SocketAddr]) -> Option<SocketAddr> {
     best.or(found.first()).copied()
 }
 
-/// Separates the pid, which follows a second colon. Colons in the brackets of an IPv6 address do
-/// not count.
+/// Splits off the pid, which follows a second colon. Colons inside the brackets of an IPv6 address
+/// are ignored.
 fn split_pid(text: &str) -> (&str, Option<u32>) {
     let colons = text.rsplit(']').next().unwrap_or(text).matches(':').count();
     match text.rsplit_once(':') {
@@ -167,7 +168,7 @@ fn split_pid(text: &str) -> (&str, Option<u32>) {
     }
 }
 
-/// Whether the server serves clients: then `srvr` says its mode.
+/// Whether the server is serving clients, in which case `srvr` reports its mode.
 fn serves(host: SocketAddr) -> bool {
     let ask = || -> std::io::Result<String> {
         let mut stream = TcpStream::connect(host)?;
@@ -187,9 +188,9 @@ fn tail(log: &str) -> &str {
 
 /// How long a server may take to start. A JVM on a busy machine needs some seconds.
 const START_TIME_MAX: Duration = Duration::from_secs(60);
-/// How long one of several addresses may take to answer.
+/// The connect timeout for probing each of several addresses.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(1);
-/// How long a server may take to end after SIGTERM before it is killed.
+/// How long a server may take to exit after SIGTERM before it is killed.
 const STOP_TIME_MAX: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// How many characters of a failed server's log are shown.

@@ -1,5 +1,5 @@
-//! Tests of whole reports, and of whole measurements: of a simple stand-in server, and of our
-//! server.
+//! Tests of complete reports, and of complete measurements against a simple stub server and against
+//! Quorate.
 
 mod secure;
 
@@ -18,7 +18,7 @@ use std::sync::{Mutex, RwLock};
 use std::thread;
 use wire::{ErrorCode, OpCode};
 
-/// An invented measurement: `operations` gets of 100 to 1000 us within a second.
+/// A synthetic measurement: `operations` gets of 100 to 1000 us within one second.
 fn outcome(operations: u64) -> Outcome {
     let mut total = Tally::new(1);
     (0..operations).for_each(|n| total.slots[0].record(100_000 + n % 10 * 100_000));
@@ -87,11 +87,11 @@ fn a_plot_has_a_curve_per_measure_and_escapes_names() {
     assert!(plot::document(Path::new("x.html"), &[]).starts_with("<!doctype html>"));
 }
 
-/// The number of connections that each stand-in has had.
+/// The number of connections that each stub server has accepted.
 static OPENED: Mutex<BTreeMap<SocketAddr, usize>> = Mutex::new(BTreeMap::new());
 
-/// A server that can do only what the tests need. It answers the handshake, and each request with a
-/// header. Writes and watches fail. With `drops` it closes the connection in place of every
+/// Starts a minimal stub server. It replies to the handshake, and to each request with only a
+/// header. Writes and watches fail. With `drops` it closes the connection instead of sending every
 /// hundredth reply.
 fn stand_in(drops: bool) -> Target {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
@@ -152,7 +152,7 @@ fn write_frame(stream: &mut TcpStream, body: &[u8]) -> std::io::Result<()> {
     stream.write_all(&frame)
 }
 
-/// A load without a rate takes all cores, which would delay one whose timing is checked.
+/// An unthrottled load uses all cores, which would delay a load whose timing is checked.
 static CORES: RwLock<()> = RwLock::new(());
 
 fn measure(name: &str, load: &Load, target: &Target) -> anyhow::Result<Outcome> {
@@ -165,7 +165,7 @@ fn measure_alone(name: &str, load: &Load, target: &Target) -> anyhow::Result<Out
     crate::measure(name, load, target)
 }
 
-/// A short load with few nodes. Everything else is as in a long one.
+/// A short load with few nodes. Its other settings are the defaults.
 const SHORT: Load = Load {
     connections: 3,
     window: 2,
@@ -188,7 +188,7 @@ fn errors_and_successes_are_told_apart() {
     assert!(outcome.series.len() >= 2 && outcome.client_cpu_s > 0.0);
 }
 
-/// The answer to a watch is read late; an error in it must not be lost with that.
+/// The reply to a watch request is read late, but an error in it must still be counted.
 #[test]
 fn a_watch_that_is_refused_is_counted() {
     let load = Load { kind: Kind::Watch, session_timeout_ms: 600, seconds: 1.0, ..SHORT };
@@ -218,7 +218,7 @@ fn connections_spread_over_the_hosts() {
     let outcome = measure("get", &load, &both).unwrap();
     assert!(outcome.operations > 100 && outcome.errors.is_empty(), "{:?}", outcome.errors);
     let opened = |target: &Target| OPENED.lock().unwrap()[&target.hosts[0]];
-    // The first also prepares, and tidies up afterwards.
+    // The first host also gets the connections for setup and cleanup.
     assert_eq!((opened(&first), opened(&second)), (3 + 2, 2));
 }
 
@@ -226,7 +226,8 @@ fn connections_spread_over_the_hosts() {
 fn a_lost_connection_is_counted_and_opened_again() {
     let load = Load { kind: Kind::Get, seconds: 1.0, ..SHORT };
     let outcome = measure("get", &load, &stand_in(true)).unwrap();
-    // Each of three connections ends after 99 replies at most, and again after it was reopened.
+    // Each of the three connections is closed after at most 99 replies, and again after it is
+    // reopened.
     assert!(outcome.connections_lost > 3, "{}", outcome.connections_lost);
     assert!(outcome.errors["ConnectionLoss"] >= outcome.connections_lost);
     assert!(outcome.operations > 3 * 99, "{}", outcome.operations);
@@ -238,7 +239,7 @@ fn a_rate_is_kept() {
     let load = Load { kind: Kind::Get, rate, warm_up: 0.5, seconds: 1.0, ..SHORT };
     let outcome = measure_alone("get", &load, &stand_in(false)).unwrap();
     assert!((450..=550).contains(&outcome.operations), "{}", outcome.operations);
-    // Nothing that was due in the warm-up is left to be caught up with.
+    // No backlog of requests from the warm-up remains.
     assert!(outcome.latency[0].p50_us < 100_000.0, "{:?}", outcome.latency[0]);
 }
 
@@ -250,7 +251,7 @@ fn a_server_that_is_not_there_is_an_error() {
     assert!(format!("{error:#}").contains("cannot connect"), "{error:#}");
 }
 
-/// Runs every kind of load for a moment. None of them may have an error.
+/// Runs every workload briefly, and checks that none has errors.
 fn run_every_kind(target: &Target) {
     let kinds = <Kind as clap::ValueEnum>::value_variants();
     for kind in kinds.iter().filter(|kind| **kind != Kind::Idle) {
@@ -271,12 +272,12 @@ fn every_kind_of_load_runs_on_our_server() {
     let long = Load { kind: Kind::Children, children: 20_000, ..SHORT };
     let outcome = measure("long replies", &long, &target).unwrap();
     assert!(outcome.operations > 3 && outcome.errors.is_empty(), "{:?}", outcome.errors);
-    // Both watchers are told of every set, but for the first and the last that are counted.
+    // Both watchers get an event for every set, except at the start and end of the measurement.
     let watch = Load { kind: Kind::Watch, seconds: 1.0, ..SHORT };
     let outcome = measure("watch", &watch, &target).unwrap();
     let (events, sets) = (outcome.latency[0].count, outcome.latency[1].count);
     assert!(sets > 10 && events.abs_diff(2 * sets) <= 4, "{events} events of {sets} sets");
-    // Each of three sessions pings when it was quiet for a third of its time-out.
+    // Each of the three sessions pings after being idle for a third of its timeout.
     let idle = Load { kind: Kind::Idle, session_timeout_ms: 4000, seconds: 3.0, ..SHORT };
     let outcome = measure("idle", &idle, &target).unwrap();
     assert!((3..=9).contains(&outcome.operations), "{}", outcome.operations);

@@ -1,12 +1,14 @@
-//! `quorate backup` and `quorate restore`: the state of an ensemble as a file, and back.
+//! `quorate backup` and `quorate restore`: save the state of an ensemble to a file, and restore it.
 //!
-//! A backup is a snapshot as ZooKeeper's servers write them, of the whole tree or of a part, so any
-//! server starts from it. It can be taken of a running ensemble, or of any moment that the files of
-//! a data directory lead to. A restore makes a new data directory, or changes a subtree of a
-//! running ensemble as a client.
+//! A backup is a snapshot in ZooKeeper's format, of the whole tree or of a subtree, so any server
+//! can start from it. It can be taken from a running ensemble, or from a data directory at any
+//! point in time that its files cover. A restore either creates a new data directory, or connects
+//! as a client and updates a subtree of a running ensemble.
 //!
-//! Guarantees: a file has its name only when it was read back and is durable; nothing is ever
-//! overwritten; a running ensemble is changed only with `--yes`, and only where it differs.
+//! # Invariants
+//! - A backup file gets its final name only after it has been read back, verified and made durable.
+//! - No existing file is ever overwritten.
+//! - A running ensemble is modified only with `--yes`, and only where it differs from the backup.
 
 mod admin;
 mod apply;
@@ -37,14 +39,14 @@ pub fn back_up(arguments: &Backup) -> ExitCode {
     report(backup::run(arguments))
 }
 
-/// Runs `restore`, in the same way.
+/// Runs `restore`; results go to stdout, errors and notices to stderr.
 #[must_use]
 pub fn restore(arguments: &Restore) -> ExitCode {
     report(restore::run(arguments))
 }
 
-/// Does something with a session. A whole tree may change much while it is read, so watches hold
-/// many events.
+/// Runs `action` with a client session. A large tree may change a lot while it is being read, so
+/// the watch buffer is large.
 fn with_client<T>(
     access: &Access,
     servers: &str,

@@ -1,4 +1,4 @@
-//! How the tools of the command line reach an ensemble: identities, TLS and logins, and the session.
+//! How the command-line tools connect to an ensemble: identities, TLS, SASL, and the session.
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;
@@ -6,25 +6,25 @@ use quorate_client::{Builder, Client, Error, Properties};
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// How the ensemble is reached.
+/// Options for connecting to the ensemble.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct Access {
-    /// Identities: a line each, such as `digest admin:password`
+    /// File with credentials, one identity per line, such as `digest admin:password`
     #[arg(long, value_name = "FILE")]
     auth_file: Option<PathBuf>,
-    /// Properties of ZooKeeper's client, for TLS and logins
+    /// ZooKeeper client properties file, for TLS and SASL authentication
     #[arg(long, value_name = "FILE")]
     client_configuration: Option<PathBuf>,
-    /// How long the ensemble may be silent: the session timeout
+    /// Session timeout: how long the ensemble may be unresponsive
     #[arg(long, value_name = "TIME", default_value = "30s", value_parser = duration)]
     timeout: Duration,
 }
 
 impl Access {
-    /// The identities of the file, each a scheme and credentials.
+    /// Reads the identities in the `--auth-file`, each as a scheme and credentials.
     ///
     /// # Errors
-    /// If the file cannot be read, or a line is something else.
+    /// If the file cannot be read, or a line is malformed.
     pub(crate) fn identities(&self) -> Result<Vec<(String, String)>> {
         let Some(path) = &self.auth_file else { return Ok(Vec::new()) };
         let text = std::fs::read_to_string(path).with_context(|| path.display().to_string())?;
@@ -33,7 +33,7 @@ impl Access {
         lines
             .map(|(number, line)| {
                 let (scheme, credentials) = line.split_once(' ').unwrap_or((line, ""));
-                // The line may be a password: it is not repeated.
+                // The line may contain a password, so the error does not quote it.
                 ensure!(
                     !scheme.contains(':'),
                     "{}: line {number}: expected a scheme and credentials, as `digest user:password`",
@@ -44,24 +44,24 @@ impl Access {
             .collect()
     }
 
-    /// How long the ensemble may be silent: the session time-out.
+    /// The session timeout, clamped to the supported range.
     #[must_use]
     pub(crate) fn timeout(&self) -> Duration {
         self.timeout.clamp(Duration::from_secs(1), TIMEOUT_MAX)
     }
 
-    /// What the file of `--client-configuration` sets.
+    /// Reads the properties in the `--client-configuration` file.
     ///
     /// # Errors
-    /// If it cannot be read.
+    /// If the file cannot be read.
     pub(crate) fn properties(&self) -> Result<Option<Properties>> {
         Ok(self.client_configuration.as_deref().map(Properties::read).transpose()?)
     }
 
-    /// The settings of a client for these servers.
+    /// Creates a client builder for these servers.
     ///
     /// # Errors
-    /// If a file cannot be read, or has something else.
+    /// If a file cannot be read, or is malformed.
     pub(crate) fn builder(&self, servers: &str) -> Result<Builder> {
         let mut builder = Client::builder(servers).session_timeout(self.timeout());
         if let Some(properties) = self.properties()? {
@@ -73,10 +73,10 @@ impl Access {
         Ok(builder)
     }
 
-    /// Opens a session, does something with it, and closes it.
+    /// Opens a session, runs `action` with it, and closes it.
     ///
     /// # Errors
-    /// If there is no session, or what `action` returns.
+    /// If no session can be established, or `action` fails.
     pub(crate) async fn with_client<T>(
         &self,
         servers: &str,
@@ -86,13 +86,13 @@ impl Access {
         let builder = settings(self.builder(servers)?);
         let client = builder.connect().await.with_context(|| servers.to_owned())?;
         let outcome = action(&client).await;
-        // Without an answer the session ends by its time-out.
+        // If the server does not respond, the session expires after its timeout.
         let _ = tokio::time::timeout(self.timeout(), client.close()).await;
         outcome
     }
 }
 
-/// Names the node in an error, and says who may do it.
+/// Adds the node's path to an error and, for `NoAuth`, advice on which identity to use.
 #[must_use]
 pub(crate) fn about(error: Error, path: &str) -> anyhow::Error {
     let advice = if error == Error::NoAuth {
@@ -106,7 +106,7 @@ pub(crate) fn about(error: Error, path: &str) -> anyhow::Error {
 /// Parses a duration on the command line: seconds, or numbers with units.
 ///
 /// # Errors
-/// If it is neither, or is negative.
+/// If the text has neither form, or is negative.
 pub(crate) fn duration(text: &str) -> Result<Duration, &'static str> {
     let parsed = match text.parse::<f64>() {
         Ok(seconds) if seconds > DURATION_MAX.as_secs_f64() => Some(DURATION_MAX),
@@ -117,7 +117,7 @@ pub(crate) fn duration(text: &str) -> Result<Duration, &'static str> {
     parsed.ok_or("expected seconds, or a time such as 500ms, 30s, 5m or 1h30m")
 }
 
-/// Longer times mean "for ever", and would overflow clocks.
+/// Longer durations are effectively infinite, and would overflow clocks.
 const DURATION_MAX: Duration = Duration::from_secs(100 * 365 * 86_400);
 /// The protocol has 31 bits for the session timeout in milliseconds.
 const TIMEOUT_MAX: Duration = Duration::from_millis(i32::MAX as u64);

@@ -1,7 +1,11 @@
-//! `quorate ring`: groups of programs from the shell.
+//! `quorate ring`: group messaging from the shell.
 //!
-//! `join` makes the command a member, which prints what comes and sends what is typed. `status` asks
-//! a program that is a member, by the socket in its folder.
+//! `join` makes the command a group member that prints the messages it receives and sends the lines
+//! of its input. `status` queries a running member through the socket in that member's directory.
+//!
+//! # Invariants
+//! - Unless it is killed, `join` does not leave the group before the other members have received
+//!   its messages.
 
 mod join;
 
@@ -11,7 +15,7 @@ use quorate_group::Status;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-/// Send messages to a group of programs, which all get them in the same order; see how it is.
+/// Exchange totally ordered messages with a group of programs, or show the status of the group.
 #[derive(Debug, Args)]
 pub struct Arguments {
     #[command(subcommand)]
@@ -24,14 +28,14 @@ enum Command {
     Status(Ask),
 }
 
-/// Show the ring of a running member: who is in it, how quick it is, and what was lost.
+/// Show the ring of a running member: its membership, timing and message loss.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Exit codes: 0 if more than half of the members are in the ring, 2 if not, 1 if there is no answer.")]
 struct Ask {
-    /// The folder that the member was given
+    /// The member's state directory
     folder: PathBuf,
-    /// Print JSON, with all times in seconds and nanoseconds
+    /// Print JSON, with all durations in seconds and nanoseconds
     #[arg(long)]
     json: bool,
 }

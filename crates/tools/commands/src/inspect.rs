@@ -1,10 +1,12 @@
 //! `quorate inspect`: prints, checks, compares and repairs transaction logs and snapshots.
 //!
-//! It reads files of this project and of ZooKeeper, with the same readers as the server. So what it
-//! calls good is what a server starts on. The output has the form of ZooKeeper's toolkits.
+//! It reads files written by Quorate or by ZooKeeper with the same readers as the server, so a
+//! server can start from any files that it reports as good. The output follows the format of
+//! ZooKeeper's toolkits.
 //!
-//! Guarantee: files are only read, except by `repair`, which writes only with a flag that says what
-//! to do, and with a backup.
+//! # Invariants
+//! - Only `repair` writes to files, and only with an explicit flag that selects the repair, after
+//!   it has made a backup.
 
 mod backup;
 mod checksums;
@@ -34,7 +36,7 @@ use clap::{Args, Subcommand};
 use std::io::{self, BufWriter, Write};
 use std::process::ExitCode;
 
-/// Read transaction logs and snapshots: print, verify, summarise, compare, repair.
+/// Print, verify, summarize, compare and repair transaction logs and snapshots.
 #[derive(Debug, Args)]
 #[command(after_help = "Exit codes: 0 all is well, 1 damage, differences or failure, 2 usage")]
 pub struct Arguments {
@@ -58,7 +60,7 @@ enum Command {
 enum Verdict {
     /// No damage and no difference.
     Good,
-    /// Damage or differences, which were printed.
+    /// Damage or differences were found and printed.
     Bad,
 }
 
@@ -94,7 +96,7 @@ fn run_to(arguments: &Arguments, out: &mut dyn Write) -> anyhow::Result<Verdict>
     }
 }
 
-/// Whether the reader of the output has ended, as `head` does. That is no error.
+/// Whether the reader has closed the output pipe, as `head` does. That is not an error.
 fn is_closed_pipe(error: &anyhow::Error) -> bool {
     let io = error.downcast_ref::<io::Error>();
     io.is_some_and(|error| error.kind() == io::ErrorKind::BrokenPipe)

@@ -1,8 +1,12 @@
-//! `quorate lock` and `quorate elect`: commands that run while this machine holds a lock, or leads.
+//! `quorate lock` and `quorate elect`: run a command while this machine holds a lock or is the
+//! leader.
 //!
-//! The command has the lock's token in its environment. Unless a client deletes the lock's node, the
-//! command and all that it has started are gone before the ensemble can give the lock to the next
-//! holder, also if this process is killed.
+//! The command receives the lock's fencing token in its environment.
+//!
+//! # Invariants
+//! - The lock is not released before the command has exited.
+//! - Unless a client deletes the lock's node, the command and all its descendants are terminated
+//!   before the ensemble can grant the lock to the next holder, even if this process is killed.
 
 mod child;
 mod held;
@@ -18,26 +22,26 @@ use std::ffi::OsString;
 use std::process::ExitCode;
 use std::time::Duration;
 
-/// Run a command while a lock is held; wait for the lock if others have it.
+/// Run a command while holding a lock; wait for the lock if another process holds it.
 #[derive(Debug, Args)]
 #[command(after_help = AFTER_HELP)]
 pub struct Lock {
     #[command(flatten)]
     line: Line,
-    /// Give up if the lock is not free within this time, connecting included
+    /// Fail if the lock is not acquired within this time, including the time to connect
     #[arg(long, value_name = "TIME", value_parser = duration)]
     wait: Option<Duration>,
-    /// Give up if the lock is not free at once
+    /// Fail if the lock is not available immediately
     #[arg(long = "try", conflicts_with = "wait")]
     tries: bool,
-    /// Share the lock with others that use this flag, and keep out those that do not
+    /// Take a shared lock, which admits other --shared holders and excludes exclusive holders
     #[arg(long)]
     shared: bool,
     #[command(flatten)]
     work: Work,
 }
 
-/// Keep a command running on one of many machines.
+/// Keep a command running on one of several machines, chosen by leader election.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Run it on each machine. One of them leads and runs the command; when that ends, or the machine is
@@ -49,30 +53,30 @@ pub struct Elect {
     work: Work,
 }
 
-/// The line in which this one waits.
+/// The lock or election to contend for, and how to connect.
 #[derive(Debug, Args)]
 struct Line {
-    /// The node that stands for it; created when it is missing
+    /// The znode of the lock or election; it is created if it does not exist
     #[arg(value_parser = node_path)]
     path: String,
-    /// The ensemble: host:port,.../chroot
+    /// The ensemble to connect to, as host:port,.../chroot
     #[arg(long, value_name = "HOSTS", default_value = "localhost:2181")]
     server: String,
-    /// The library whose programs take part as well
+    /// Use the znode layout of this client library, to interoperate with programs that use it
     #[arg(long, value_enum, default_value_t)]
     layout: Names,
-    /// What others see of this one [default: the host's name and the number of this process]
+    /// The name that other contenders see for this process [default: the host name and process ID]
     #[arg(long, value_name = "TEXT")]
     owner: Option<String>,
     #[command(flatten)]
     access: Access,
 }
 
-/// What is done while it is held.
+/// The command to run while the lock is held.
 #[derive(Debug, Args)]
 struct Work {
-    /// The time between SIGTERM and SIGKILL; at most a third of the session timeout [default: 5s,
-    /// or a sixth of the session timeout if that is less]
+    /// Grace period between SIGTERM and SIGKILL; at most a third of the session timeout [default:
+    /// 5s, or a sixth of the session timeout if that is less]
     #[arg(long, value_name = "TIME", value_parser = duration)]
     grace: Option<Duration>,
     /// The command and its arguments
@@ -99,7 +103,8 @@ impl Names {
 }
 
 impl Work {
-    /// The grace period has to fit into the session timeout, and leave time for a failover.
+    /// The effective grace period. It must fit into the session timeout, and leave time for a
+    /// failover.
     fn grace(&self, session_timeout: Duration) -> Duration {
         let Some(wanted) = self.grace else { return GRACE_DEFAULT.min(session_timeout / 6) };
         let longest = session_timeout / 3;
@@ -129,9 +134,9 @@ Exit codes: that of the command, or 128 and the number of the signal that ended 
 was not free in time, 125 if it could not be taken or was lost, 126 if the command cannot be run,
 127 if there is none of this name.";
 
-/// The lock was not free in time.
+/// The exit code if the lock was not available in time.
 const BUSY: u8 = 124;
-/// The lock could not be taken, or was lost.
+/// The exit code if the lock could not be acquired, or was lost.
 const FAILED: u8 = 125;
 
 /// Runs `lock`.
@@ -140,13 +145,13 @@ pub fn lock(arguments: &Lock) -> ExitCode {
     report(run::lock(arguments))
 }
 
-/// Runs `elect`, until a signal ends it.
+/// Runs `elect` until a signal terminates it.
 #[must_use]
 pub fn elect(arguments: &Elect) -> ExitCode {
     report(run::elect(arguments))
 }
 
-/// Becomes the command of a lock.
+/// Runs the hidden `held` command, which supervises or executes the command of a lock.
 #[must_use]
 pub fn run_held(arguments: &Held) -> ExitCode {
     report(arguments.run())

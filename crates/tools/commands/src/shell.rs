@@ -1,9 +1,12 @@
-//! `quorate shell`: a client for one command or an interactive session, with the commands, flags
-//! and output of zkCli.
+//! `quorate shell`: a client that runs one command or an interactive session, with the commands,
+//! flags and output of zkCli.
 //!
-//! One table declares the commands. Their parsing, usage, help and completion follow from it.
-//! Results go to stdout, errors and notices to stderr. The exit code is 0 for success, 1 for a
-//! failure, 127 for an unknown command, and 2 for bad options.
+//! One table declares the commands. Their parsing, usage, help and completion are derived from it.
+//! The exit code is 0 for success, 1 for a failure, 127 for an unknown command, and 2 for invalid
+//! options.
+//!
+//! # Invariants
+//! - Only results are printed to stdout. Errors and notices go to stderr.
 
 mod command;
 mod commands;
@@ -25,7 +28,7 @@ use shell::Shell;
 use std::path::Path;
 use std::process::ExitCode;
 
-/// Talk to a server: zkCli's commands, once or interactively.
+/// Run zkCli commands against a server, either a single command or interactively.
 #[derive(Debug, Args)]
 #[command(after_help = AFTER_HELP)]
 pub struct Arguments {
@@ -52,7 +55,7 @@ Flags of Java in CLIENT_JVMFLAGS count as well, as for zkCli.
 
 const BAD_OPTIONS: u8 = 2;
 
-/// Runs the shell: one command if the arguments have one, or else each line from stdin.
+/// Runs the shell: a single command if the arguments contain one, otherwise each line of stdin.
 #[must_use]
 pub fn run(arguments: &Arguments) -> ExitCode {
     let options = match Options::parse(&arguments.words) {
@@ -78,7 +81,7 @@ pub fn run(arguments: &Arguments) -> ExitCode {
         }
     };
     let code = runtime.block_on(run_with(options, properties));
-    // A thread may still wait for stdin, and nothing can wake it.
+    // A thread may still be blocked reading stdin, and cannot be woken.
     runtime.shutdown_background();
     ExitCode::from(code)
 }

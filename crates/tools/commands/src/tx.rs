@@ -1,4 +1,8 @@
-//! `quorate tx`: the HTTP API for transactions, and commands for those that are in doubt.
+//! `quorate tx`: the HTTP API for distributed transactions, and the commands for in-doubt
+//! transactions.
+//!
+//! # Invariants
+//! - A database password is never printed.
 
 mod databases;
 mod operate;
@@ -17,7 +21,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 use tx_service::{Allowed, Calls, Policy, Remedy, Secrets};
 
-/// Commit transactions over several databases, and finish those that are in doubt.
+/// Commit transactions across several databases, and resolve in-doubt transactions.
 #[derive(Debug, Args)]
 #[command(after_help = AFTER_HELP)]
 pub struct Tx {
@@ -26,7 +30,7 @@ pub struct Tx {
 }
 
 impl Tx {
-    /// Whether the command runs a server, and so needs a log.
+    /// Whether the command runs a server, and therefore needs logging.
     #[must_use]
     pub fn is_server(&self) -> bool {
         matches!(self.command, Command::Serve(_))
@@ -44,9 +48,9 @@ reported, could not be checked, or failed; 2 bad arguments";
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Offer transactions by HTTP to programs in any language
+    /// Serve the HTTP API for transactions, for programs in any language
     Serve(Box<serve::Serve>),
-    /// List what is in doubt, who has it, and who waits for it
+    /// List in-doubt transactions, with their owners and waiters
     List {
         #[command(flatten)]
         place: Place,
@@ -54,9 +58,9 @@ enum Command {
         #[arg(long)]
         json: bool,
     },
-    /// Say all that is known of one transaction
+    /// Show everything that is known about one transaction
     Show {
-        /// Its name, such as 12-345
+        /// Transaction ID, such as 12-345
         id: String,
         #[command(flatten)]
         place: Place,
@@ -64,40 +68,40 @@ enum Command {
         #[arg(long)]
         json: bool,
     },
-    /// List what is in doubt, again and again
+    /// List in-doubt transactions periodically
     Watch {
         #[command(flatten)]
         place: Place,
-        /// Seconds between two lists
+        /// Seconds between listings
         #[arg(long, value_name = "SECONDS", default_value_t = 2)]
         every: u64,
     },
-    /// Finish what lost processes have left behind
+    /// Finish the transactions that failed processes have left behind
     Recover {
         #[command(flatten)]
         place: Place,
         #[command(flatten)]
         services: Services,
     },
-    /// Decide a transaction by hand, if nothing has decided it
+    /// Manually resolve a transaction that has not been decided
     Resolve {
-        /// Its name, as `list` shows it
+        /// Transaction ID, as shown by `list`
         id: String,
-        /// What becomes of it
+        /// The resolution to apply
         #[arg(value_enum)]
         how: How,
         #[command(flatten)]
         place: Place,
     },
-    /// Have a server call a stuck confirm or cancel again, with all of its retries
+    /// Make a server retry a stuck confirm or cancel call, with its full number of retries
     Retry(Stuck),
-    /// Stop calling a stuck confirm or cancel, and go on with the next step
+    /// Stop retrying a stuck confirm or cancel call, and continue with the next step
     GiveUp(Stuck),
 }
 
 #[derive(Debug, Args)]
 struct Stuck {
-    /// Name of the transaction, such as 12-345
+    /// Transaction ID, such as 12-345
     id: String,
     /// Name of the step
     step: String,
@@ -115,17 +119,17 @@ enum How {
     Discard,
     /// Delete its report
     Seen,
-    /// Delete its record, because the database server that it names is gone for good
+    /// Delete its record, because the database server that it refers to is permanently lost
     Forget,
 }
 
 /// The services that may be called.
 #[derive(Debug, Args)]
 struct Services {
-    /// Beginning of URLs at which services may take part; may be repeated
+    /// URL prefix of services that may participate in transactions; may be repeated
     #[arg(long, value_name = "URL")]
     allow: Vec<String>,
-    /// File with header values for steps, in lines of a name, a URL and the value
+    /// File with secret header values for steps; each line has a name, a URL and the value
     #[arg(long, value_name = "FILE")]
     secrets: Option<PathBuf>,
 }
@@ -139,13 +143,13 @@ impl Services {
     }
 }
 
-/// The ensemble and the databases.
+/// The ensemble and the databases to connect to.
 #[derive(Clone, Debug, Args)]
 struct Place {
-    /// Ensemble that keeps the outcomes: host:port,...
+    /// The ensemble that stores transaction outcomes, as host:port,...
     #[arg(long, value_name = "HOSTS", default_value = "localhost:2181")]
     server: String,
-    /// Node below which they are
+    /// The znode under which the outcomes are stored
     #[arg(long, value_name = "PATH", default_value = "/quorate/tx")]
     root: String,
     /// File with the names and URLs of the databases
@@ -156,7 +160,7 @@ struct Place {
 }
 
 impl Place {
-    /// The settings of a coordinator for these databases. Other processes see the label.
+    /// Builds the coordinator settings for these databases. `label` is visible to other processes.
     fn setup(&self, label: &str) -> Result<(Setup, Databases)> {
         let databases = Databases::read(&self.databases)?;
         let setup = Coordinator::with(self.access.builder(&self.server)?);
@@ -192,7 +196,7 @@ pub fn run(arguments: &Tx) -> ExitCode {
 }
 
 impl Command {
-    /// Returns whether nothing is left in doubt.
+    /// Returns true if nothing is left in doubt.
     async fn run(&self) -> Result<bool> {
         let (place, policy) = match self {
             Command::Serve(serve) => return serve.run().await,

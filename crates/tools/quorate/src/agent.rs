@@ -1,4 +1,4 @@
-//! `quorate agent`: runs an agent of the service registry, and asks one that runs.
+//! `quorate agent`: runs an agent of the service registry, or sends a command to a running agent.
 
 mod ask;
 
@@ -12,10 +12,10 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use tokio::runtime::Builder;
 
-/// Run an agent of the service registry, or ask one.
+/// Run an agent of the service registry, or send a command to a running agent.
 ///
-/// Without a command: an agent that other agents join, that answers Consul's clients over HTTP, and
-/// queries of names over DNS.
+/// Without a subcommand, runs an agent that gossips with other agents, serves Consul's HTTP API,
+/// and answers DNS queries.
 #[derive(Debug, Args)]
 #[command(args_conflicts_with_subcommands = true, after_help = AFTER_HELP)]
 pub(crate) struct Arguments {
@@ -35,79 +35,81 @@ Exit codes: 0 it has left in peace, 1 failure, 2 bad arguments";
 enum Command {
     #[command(flatten)]
     Ask(ask::Command),
-    /// Print a new key for --key
+    /// Generate a new encryption key for the --keys file
     Keygen,
 }
 
 #[derive(Debug, Args)]
 struct Run {
-    /// Name of this agent and its host, unique in the data centre [default: the host's name]
+    /// Node name of this agent, which must be unique in the datacenter [default: the host name]
     #[arg(long, value_name = "NAME")]
     name: Option<String>,
-    /// Data centre: agents of others are not heard
+    /// Datacenter of this agent; gossip from agents of other datacenters is ignored
     #[arg(long, value_name = "NAME", default_value = "dc1")]
     datacenter: String,
-    /// Another agent, to find all of them; may be repeated
+    /// Address of an agent to join, through which all others are discovered; may be repeated
     #[arg(long, value_name = "HOST[:PORT]")]
     join: Vec<String>,
-    /// Address to hear other agents on
+    /// Address to listen on for traffic from other agents
     #[arg(long, value_name = "IP", default_value_t = IpAddr::V4(Ipv4Addr::UNSPECIFIED))]
     bind: IpAddr,
-    /// Port for other agents
+    /// Gossip port, for traffic from other agents
     #[arg(long, value_name = "PORT", default_value_t = Pool::Site.port())]
     port: u16,
-    /// Address at which other agents reach this one, if it is not the one of --bind
+    /// Address at which other agents can reach this agent, if it differs from --bind
     #[arg(long, value_name = "IP")]
     advertise: Option<IpAddr>,
-    /// Connect this data centre with others: a few agents of each do
+    /// Join the WAN pool that connects datacenters; enable this on a few agents in each datacenter
     #[arg(long)]
     wan: bool,
-    /// An agent of another data centre that has --wan; may be repeated, and implies --wan
+    /// Address of an agent with --wan in another datacenter; may be repeated, and implies --wan
     #[arg(long, value_name = "HOST[:PORT]")]
     wan_join: Vec<String>,
-    /// Port for agents of other data centres
+    /// WAN gossip port, for traffic from agents in other datacenters
     #[arg(long, value_name = "PORT", default_value_t = Pool::Wide.port())]
     wan_port: u16,
-    /// File with the keys of the cluster, one a line: the first one encrypts, all are accepted
+    /// File with the cluster's encryption keys, one per line; the first encrypts, and all are
+    /// accepted for decryption
     #[arg(long, value_name = "FILE")]
     keys: Option<PathBuf>,
-    /// Folder for what is known, so that a restart begins with it
+    /// Directory for persistent state, which is loaded on restart
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
-    /// Metadata of this host; may be repeated
+    /// Metadata for this node; may be repeated
     #[arg(long, value_name = "KEY=VALUE", value_parser = key_value)]
     meta: Vec<(String, String)>,
-    /// File with services and checks of this host, in the form of Consul's; may be repeated
+    /// File with service and health check definitions for this node, in Consul's format; may be
+    /// repeated
     #[arg(long, value_name = "FILE")]
     service: Vec<PathBuf>,
-    /// Run the programs that these files name as checks
+    /// Allow the --service files to define health checks that run programs
     #[arg(long)]
     allow_programs: bool,
-    /// Address of the HTTP API
+    /// Address on which the HTTP API listens
     #[arg(long, value_name = "IP:PORT", default_value = "127.0.0.1:8500")]
     http: SocketAddr,
     #[command(flatten)]
     protection: web::PortFlags,
-    /// Address for queries of names
+    /// Address on which the DNS server listens
     #[arg(long, value_name = "IP:PORT", default_value = "127.0.0.1:8600")]
     dns: SocketAddr,
-    /// Domain below which all names are
+    /// DNS domain under which the agent answers queries
     #[arg(long, value_name = "DOMAIN", default_value = "consul")]
     domain: String,
-    /// Ensemble for what needs a quorum, such as Consul's key-value store
+    /// Ensemble to use for features that need a quorum, such as Consul's key-value store
     #[arg(long, value_name = "HOST:PORT,…[/FOLDER]")]
     ensemble: Option<String>,
-    /// Services in the ensemble to bridge to the registry and back: curator:/FOLDER or dubbo:/FOLDER;
-    /// may be repeated
+    /// Synchronize services in both directions between the registry and a znode in the ensemble;
+    /// the layout is curator or dubbo, as in curator:/services; may be repeated
     #[arg(long, value_name = "LAYOUT:/FOLDER", requires = "ensemble")]
     bridge: Vec<agent::Bridge>,
     /// Log level: error, warn, info, debug, trace, or tracing directives [default: info]
     #[arg(long, value_name = "LEVEL")]
     log_level: Option<String>,
-    /// Form of the log lines
+    /// Log format
     #[arg(long, value_enum, default_value_t)]
     log_format: Format,
-    /// File for the log, in place of stderr
+    /// Write the log to this file instead of stderr
     #[arg(long, value_name = "PATH")]
     log_file: Option<PathBuf>,
     #[command(flatten)]
@@ -119,7 +121,7 @@ fn key_value(text: &str) -> Result<(String, String), String> {
     Ok((key.trim().to_owned(), value.trim().to_owned()))
 }
 
-/// Runs an agent until a signal or a client ends it; or does what the command says.
+/// Runs the subcommand, or else runs an agent until a signal or a client stops it.
 pub(crate) fn run(arguments: Arguments) -> ExitCode {
     match arguments.command {
         None => serve(&arguments.run),
@@ -166,7 +168,7 @@ fn live(options: Options, has_log_file: bool) -> Result<ExitCode, String> {
     let signals = Signals::take(has_log_file);
     let mut signals = signals.map_err(|error| format!("cannot handle signals: {error}"))?;
     raise_file_limit();
-    // Its own worker hears the others, so that callers never make it late.
+    // Gossip gets its own worker thread, so that API requests never delay it.
     let runtime = Builder::new_multi_thread().worker_threads(WORKERS).enable_all().build();
     let runtime = runtime.map_err(|error| format!("cannot start threads: {error}"))?;
     let agent = runtime.block_on(Agent::start(options)).map_err(|error| error.to_string())?;
@@ -215,5 +217,5 @@ fn options(run: &Run) -> Result<Options, String> {
 
 const FAILURE: u8 = 1;
 const BAD_ARGUMENTS: u8 = 2;
-/// One for the gossip, and one for what takes longer.
+/// One worker for gossip, and one for longer-running work.
 const WORKERS: usize = 2;

@@ -1,5 +1,6 @@
-//! `quorate serve --check`: reads every file that a start reads, apart from the data, and prints
-//! the settings. It opens no port, takes no lock and writes nothing, so the server may be running.
+//! `quorate serve --check`: reads every file that startup reads, except the data, and prints the
+//! settings. It opens no port, takes no lock and writes nothing, so it can be used while the server
+//! is running.
 
 use crate::serve::{BAD_CONFIG, fail};
 use config::{Effective, Loaded};
@@ -7,7 +8,7 @@ use std::io::{self, Write};
 use std::process::ExitCode;
 
 pub(crate) fn run(loaded: &Loaded) -> ExitCode {
-    // The verdict counts even if the reader of the list has ended.
+    // The result of the check is reported even if stdout has been closed.
     let _ = print(&loaded.effective);
     loaded.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
     let of_server = server::check(&loaded.config).into_iter();

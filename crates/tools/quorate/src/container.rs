@@ -1,9 +1,10 @@
-//! `quorate container`: the first process of a container, for the variables that the official
-//! ZooKeeper image has.
+//! `quorate container`: a container entrypoint that supports the environment variables of the
+//! official ZooKeeper image.
 //!
-//! It writes `zoo.cfg` and `myid` unless they are there, leaves root for the user `zookeeper`, and
-//! becomes the server or the command that is given. Source: the image's `docker-entrypoint.sh`,
-//! whose files these equal byte for byte.
+//! It writes `zoo.cfg` and `myid` unless they exist, drops from root to the user `zookeeper`, and
+//! execs the server or the given command.
+//! Source: the image's `docker-entrypoint.sh`. The generated files are byte-for-byte identical to
+//! that script's.
 
 use crate::serve::fail;
 use clap::Args;
@@ -16,17 +17,19 @@ use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 
-/// Prepare a container from the official image's variables, and run a server or COMMAND there.
+/// Configure a container from the environment variables of the official ZooKeeper image, then run a
+/// server or COMMAND.
 #[derive(Debug, Args)]
 #[command(after_help = AFTER_HELP)]
 pub(crate) struct Arguments {
-    /// Take ZOO_MY_ID from the end of the host's name: 1 for quorate-0, as a StatefulSet names pods
+    /// Derive ZOO_MY_ID from the host name's suffix, as in a StatefulSet: quorate-0 gets ID 1
     #[arg(long)]
     id_from_hostname: bool,
-    /// The user that root becomes, if there is one of this name; it then owns the folders
+    /// When started as root, switch to this user if it exists, and make it the owner of the
+    /// directories
     #[arg(long, value_name = "NAME", default_value = "zookeeper")]
     user: String,
-    /// What to run in place of a server, such as `zkCli.sh -server HOST`
+    /// Command to run instead of a server, such as `zkCli.sh -server HOST`
     #[arg(value_name = "COMMAND", trailing_var_arg = true, allow_hyphen_values = true)]
     command: Vec<OsString>,
 }
@@ -42,7 +45,7 @@ Environment, with the defaults:
 
 They count only as long as $ZOO_CONF_DIR/zoo.cfg and $ZOO_DATA_DIR/myid do not exist.";
 
-/// Runs the command. The process becomes another one, unless that fails.
+/// Runs the command. It execs another program, and so returns only on failure.
 pub(crate) fn run(arguments: &Arguments) -> ExitCode {
     match prepare(arguments) {
         Ok(next) => fail(FAILURE, &become_command(next)),
@@ -50,13 +53,13 @@ pub(crate) fn run(arguments: &Arguments) -> ExitCode {
     }
 }
 
-/// Replaces this process; returns why that failed.
+/// Replaces this process with `command`. Returns only with an error message.
 fn become_command(mut command: Command) -> String {
     let error = command.exec();
     format!("{}: {error}", command.get_program().display())
 }
 
-/// Prepares the container, and returns what the process becomes.
+/// Prepares the container, and returns the command to exec.
 fn prepare(arguments: &Arguments) -> Result<Command, String> {
     let places = Places::new(&variable);
     if rustix::process::geteuid().is_root()
@@ -84,7 +87,7 @@ fn prepare(arguments: &Arguments) -> Result<Command, String> {
     Ok(command)
 }
 
-/// Looks up a variable of the environment; `None` if it is not set.
+/// Looks up an environment variable; `None` if it is not set.
 type Variable<'a> = &'a dyn Fn(&str) -> Option<String>;
 
 fn variable(name: &str) -> Option<String> {
@@ -95,7 +98,7 @@ fn given(variable: Variable<'_>, name: &str, default: &str) -> String {
     variable(name).filter(|value| !value.is_empty()).unwrap_or_else(|| default.to_owned())
 }
 
-/// The folders of a container.
+/// The directories of a container.
 struct Places {
     data: PathBuf,
     data_log: PathBuf,
@@ -115,7 +118,7 @@ impl Places {
     }
 }
 
-/// The text of `zoo.cfg` that the variables make.
+/// Generates the text of `zoo.cfg` from the variables.
 fn zoo_cfg(variable: Variable<'_>) -> String {
     let mut text = String::new();
     for (key, name, default) in KEYS {
@@ -136,7 +139,7 @@ fn zoo_cfg(variable: Variable<'_>) -> String {
     text
 }
 
-/// The keys that always are in the file, each with its variable and default.
+/// The keys that are always in the file, each with its variable and default.
 const KEYS: [(&str, &str, &str); 10] = [
     ("dataDir", "ZOO_DATA_DIR", DATA_DIR),
     ("dataLogDir", "ZOO_DATA_LOG_DIR", DATA_LOG_DIR),
@@ -150,7 +153,7 @@ const KEYS: [(&str, &str, &str); 10] = [
     ("admin.enableServer", "ZOO_ADMINSERVER_ENABLED", "true"),
 ];
 
-/// The number of a pod in a StatefulSet, counted from 1.
+/// Derives the server ID from the name of a StatefulSet pod: its ordinal plus 1.
 fn id_of_host(name: &str) -> Result<String, String> {
     let number = name.rsplit_once('-').and_then(|(_, number)| number.parse::<u32>().ok());
     let number = number.ok_or_else(|| format!("{name}: this host's name does not end in -N"))?;
@@ -168,7 +171,7 @@ fn write_unless_there(path: &Path, text: &str) -> Result<(), String> {
     write().map_err(|error: io::Error| format!("{}: {error}", path.display()))
 }
 
-/// The numbers of a user and of its group.
+/// A user's uid and gid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct User {
     id: u32,
@@ -185,7 +188,7 @@ fn user_in(passwd: &str, name: &str) -> Option<User> {
     Some(User { id: fields.next()?.parse().ok()?, group: fields.next()?.parse().ok()? })
 }
 
-/// This same command as another user, who owns the folders from now on.
+/// Makes `user` the owner of the directories, and returns this same command to run as that user.
 fn as_user(user: User, places: &Places) -> io::Result<Command> {
     let is_configured = places.config.join("zoo.cfg").exists(); // perhaps on a read-only volume
     let config = Some(&places.config).filter(|_| !is_configured);
@@ -198,7 +201,7 @@ fn as_user(user: User, places: &Places) -> io::Result<Command> {
     Ok(command)
 }
 
-/// Gives a folder and all that is in it to the user.
+/// Recursively changes the owner of a directory to `user`.
 fn give(path: &Path, user: User) -> io::Result<()> {
     let about = path.symlink_metadata()?;
     if (about.uid(), about.gid()) != (user.id, user.group) {

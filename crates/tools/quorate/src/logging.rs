@@ -1,8 +1,8 @@
-//! Sets up logging: to stderr or to a file, as text or JSON, at a level from a flag or the
-//! environment. The lines of the audit log can have a file of their own.
+//! Sets up logging: to stderr or to a file, as text or JSON, at a level set by a flag or the
+//! environment. The audit log can go to a separate file.
 //!
-//! Log lines go through a bounded queue to a thread of their own. So code may log while it holds a
-//! lock: it never waits for stderr or for a disk.
+//! Log lines pass through a bounded queue to a dedicated thread. Logging therefore never blocks on
+//! stderr or a disk, and code may log while it holds a lock.
 
 mod file;
 mod output;
@@ -28,35 +28,35 @@ use tracing_subscriber::registry::LookupSpan;
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{EnvFilter, Layer};
 
-/// How log lines look.
+/// The format of log lines.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Format {
-    /// For people.
+    /// Human-readable text.
     #[default]
     Text,
-    /// One JSON object a line.
+    /// One JSON object per line.
     Json,
 }
 
-/// Which lines are logged, where, and how.
+/// The level, destination and format of the log.
 #[derive(Debug)]
 pub(crate) struct Logging<'a> {
-    /// The level from the command line. It counts before the environment variable, and that before
-    /// the default.
+    /// The level from the command line. It overrides the environment variable, which overrides the
+    /// default.
     pub(crate) level: Option<&'a str>,
     pub(crate) format: Format,
     /// The file for the log; `None` for stderr.
     pub(crate) file: Option<PathBuf>,
-    /// The file for the audit log; `None` if its lines are among the others.
+    /// The file for the audit log; `None` if audit lines go to the main log.
     pub(crate) audit_file: Option<PathBuf>,
     pub(crate) rotation: Rotation,
 }
 
-/// Begins logging.
+/// Starts logging.
 ///
 /// # Errors
-/// If there is no such level, or the system refuses a thread or a handle. A file that cannot be
-/// written is no error: its lines go to stderr.
+/// If the level is invalid, or a thread or file descriptor cannot be created. An unwritable file is
+/// not an error: its lines go to stderr.
 pub(crate) fn start(logging: Logging<'_>) -> Result<(), String> {
     let Logging { level, format, file, audit_file, rotation } = logging;
     let filter = filter(level)?;
@@ -100,17 +100,17 @@ where
     }
 }
 
-/// Has the log files opened anew, because they were renamed.
+/// Reopens the log files, after they have been renamed.
 pub(crate) fn reopen_files() {
     file::reopen_all();
     tracing::info!("log files are opened anew");
 }
 
-/// The queues for all lines of this process.
+/// The queues for all log lines of this process.
 struct Outputs {
     log: Output,
     audit: Option<Output>,
-    /// Standard error, if the log has a file.
+    /// Standard error, if the main log goes to a file.
     stderr: Option<Output>,
 }
 
@@ -147,8 +147,8 @@ fn filter(level: Option<&str>) -> Result<EnvFilter, String> {
         format!("{source}: {level:?} is no log level: {error}; use error, warn, info, debug, trace")
     })?;
     let directive = |text: &str| text.parse().expect("it is a directive");
-    // The message that lines were lost is logged whatever the filter lets through, and so is the
-    // audit log, which has a switch of its own.
+    // The message about lost lines is logged regardless of the filter. So is the audit log, which
+    // is enabled separately.
     Ok(filter.add_directive(directive(OWN_LINES)).add_directive(directive(AUDIT_LINES)))
 }
 
@@ -156,7 +156,7 @@ fn report(lost: u64, cause: &str) {
     tracing::error!(lost, cause, "log lines are missing before this one");
 }
 
-/// Waits until everything that was logged is written, for a process that is about to end.
+/// Waits until all queued log lines are written. Call it before the process exits.
 pub(crate) fn flush() {
     let until = Instant::now() + FLUSH_MAX;
     for output in OUTPUTS.get().iter().flat_map(|outputs| outputs.all()) {
@@ -164,7 +164,7 @@ pub(crate) fn flush() {
     }
 }
 
-/// Runs a command with a log on stderr.
+/// Runs a command with logging to stderr.
 pub(crate) fn to_stderr(level: Option<&str>, command: impl FnOnce() -> ExitCode) -> ExitCode {
     let rotation = Rotation { size_max: 0, keep: 0 };
     let log = Logging { level, format: Format::default(), file: None, audit_file: None, rotation };
@@ -173,7 +173,7 @@ pub(crate) fn to_stderr(level: Option<&str>, command: impl FnOnce() -> ExitCode)
     end
 }
 
-/// Writes to stderr why the process ends, after everything that was logged, and to the log file if
+/// Writes the reason for exiting to stderr, after all queued log lines, and also to the log file if
 /// there is one.
 pub(crate) fn say(text: &str) {
     let text = format!("quorate: {text}\n");
@@ -183,12 +183,12 @@ pub(crate) fn say(text: &str) {
             outputs.stderr.iter().for_each(|stderr| stderr.leave(text.as_bytes()));
             flush();
         }
-        // If that fails as well, the exit code still tells the caller.
+        // If this fails too, the exit code still informs the caller.
         None => drop(io::stderr().write_all(text.as_bytes())),
     }
 }
 
-/// Logs a panic. The standard library would write it to stderr directly, and wait there.
+/// Logs a panic. The default hook would write directly to stderr, and could block there.
 fn log_panic(info: &PanicHookInfo<'_>) {
     let backtrace = std::backtrace::Backtrace::capture();
     if backtrace.status() == std::backtrace::BacktraceStatus::Captured {
@@ -199,12 +199,12 @@ fn log_panic(info: &PanicHookInfo<'_>) {
     flush();
 }
 
-/// Standard error, written to even if another process has made it non-blocking.
+/// A writer for standard error that works even if another process has made it non-blocking.
 struct Stderr(File);
 
 impl Stderr {
-    /// Takes a handle of its own, so that a thread that waits in it holds no lock of the standard
-    /// library.
+    /// Duplicates the descriptor, so that a thread blocked in a write does not hold the standard
+    /// library's stderr lock.
     fn new() -> io::Result<Stderr> {
         Ok(Stderr(File::from(io::stderr().as_fd().try_clone_to_owned()?)))
     }
@@ -229,11 +229,11 @@ impl Write for Stderr {
 }
 
 static OUTPUTS: OnceLock<Outputs> = OnceLock::new();
-/// The environment variable with the level.
+/// The environment variable that sets the log level.
 const VARIABLE: &str = "QUORATE_LOG";
 const OWN_LINES: &str = "quorate::logging=info";
 const AUDIT_LINES: &str = "audit=info";
-/// The name under which lines of the audit log are logged.
+/// The tracing target of audit log lines.
 const AUDIT_TARGET: &str = "audit";
-/// How long a process that ends waits for stderr and for log files.
+/// How long an exiting process waits for stderr and the log files to be flushed.
 const FLUSH_MAX: Duration = Duration::from_secs(1);

@@ -1,7 +1,11 @@
 //! The `quorate` command: every tool of the project is a subcommand of this one binary.
 //!
-//! Errors go to stderr. They say what was wrong and what to do, and the process ends with an exit
-//! code that scripts can use.
+//! Errors go to stderr. They say what went wrong and what to do, and the process exits with a code
+//! that scripts can use.
+//!
+//! # Invariants
+//! - Every command that the help lists is implemented. A command whose Cargo feature is disabled is
+//!   hidden, and only reports the missing feature.
 
 #[cfg(feature = "registry")]
 mod agent;
@@ -27,7 +31,7 @@ use scripts::Called;
 use std::ffi::OsString;
 use std::process::ExitCode;
 
-/// Agreement between machines: a coordination server for ZooKeeper's clients.
+/// Agreement between machines: a coordination server compatible with ZooKeeper clients.
 #[derive(Debug, Parser)]
 #[command(name = "quorate", version, propagate_version = true)]
 struct Cli {

@@ -1,5 +1,5 @@
-//! `quorate completions` and `quorate man`: what packages install beside the binary, made of the
-//! same declarations as its help.
+//! `quorate completions` and `quorate man`: the shell completions and man pages that packages
+//! install, generated from the same declarations as the help.
 
 use crate::Cli;
 use clap::{Args, CommandFactory};
@@ -7,17 +7,17 @@ use clap_complete::Shell;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-/// Print the script that completes this program's arguments in a shell.
+/// Print a shell completion script for this program.
 #[derive(Debug, Args)]
 pub(crate) struct Completions {
-    /// The shell
+    /// The shell to generate the script for
     shell: Shell,
 }
 
-/// Write this program's manual pages, one for each command, into a folder.
+/// Write this program's man pages, one per command, into a directory.
 #[derive(Debug, Args)]
 pub(crate) struct Manual {
-    /// The folder, which must exist
+    /// The output directory, which must exist
     #[arg(value_name = "DIR")]
     folder: PathBuf,
 }

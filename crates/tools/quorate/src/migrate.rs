@@ -9,24 +9,26 @@ use server::{EngineKind, MigrationError, Moved, Stopped};
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-/// Move a stopped server's data to another engine: zab (ZooKeeper's files), raft, paxos or totem.
+/// Migrate a stopped server's data to another engine: zab (ZooKeeper's file format), raft, paxos or
+/// totem.
 ///
-/// Tree, sessions and access lists stay. Stop all members of the ensemble first, and see with
-/// --check that all print the same line; move them all, set engine= in their zoo.cfg, and start
-/// them. Prints how the data stood that was moved.
+/// The tree, sessions and ACLs are preserved. First stop all members of the ensemble, and verify
+/// with --check that they all print the same line. Then migrate each member, set engine= in its
+/// zoo.cfg, and start them all. The command prints the epoch or term, zxid and digest of the
+/// migrated data.
 #[derive(Debug, Args)]
 #[command(after_help = AFTER_HELP)]
 pub(crate) struct Arguments {
     /// The server's zoo.cfg
     #[arg(value_name = "ZOO_CFG")]
     file: PathBuf,
-    /// Where the data goes
+    /// The engine to migrate to
     #[arg(long, value_parser = engines(), value_name = "ENGINE", required_unless_present = "check")]
     to: Option<EngineKind>,
-    /// In place of this server's own data: a copy of another member's dataDir
+    /// Migrate this copy of another member's dataDir instead of this server's own data
     #[arg(long, value_name = "DIR", conflicts_with = "check")]
     from_data: Option<PathBuf>,
-    /// Moves nothing, and prints how the data stands
+    /// Dry run: print the epoch or term, zxid and digest of the data, and change nothing
     #[arg(long)]
     check: bool,
 }

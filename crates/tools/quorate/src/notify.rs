@@ -1,5 +1,5 @@
-//! Tells the process that started the server how far it is, by the protocol of systemd's
-//! `sd_notify`: one datagram for each step, to the socket that `NOTIFY_SOCKET` names.
+//! Reports the server's status to the process that started it, using systemd's `sd_notify`
+//! protocol: one datagram per step, sent to the socket in `NOTIFY_SOCKET`.
 
 use std::ffi::OsStr;
 use std::io;
@@ -7,7 +7,7 @@ use std::os::linux::net::SocketAddrExt;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 
-/// Sends one step, if somebody asked for that.
+/// Sends one status update, if `NOTIFY_SOCKET` is set.
 pub(crate) fn tell(step: &str) {
     let Some(socket) = std::env::var_os(VARIABLE).filter(|name| !name.is_empty()) else { return };
     if let Err(error) = send(&socket, step) {
@@ -20,7 +20,7 @@ fn send(socket: &OsStr, step: &str) -> io::Result<()> {
         [b'@', name @ ..] => SocketAddr::from_abstract_name(name)?,
         _ => SocketAddr::from_pathname(socket)?,
     };
-    // A reader that is slow must not hold up the server.
+    // A slow reader must not block the server.
     let from = UnixDatagram::unbound()?;
     from.set_nonblocking(true)?;
     from.send_to_addr(step.as_bytes(), &to).map(|_| ())

@@ -1,10 +1,10 @@
-//! Lets a tool end without an error message when the reader of its output has ended (`quorate bench
-//! list | head -1`).
+//! Lets a tool exit without an error message when its output pipe is closed (`quorate bench list |
+//! head -1`).
 
 use std::panic::{PanicHookInfo, set_hook, take_hook};
 
-/// For commands that print results. `println!` panics when the reader is gone; this ends the
-/// process instead.
+/// Installs a panic hook for commands that print results. `println!` panics on a broken pipe; the
+/// hook exits the process instead.
 pub(crate) fn end_with_the_reader() {
     let others = take_hook();
     set_hook(Box::new(move |info| {

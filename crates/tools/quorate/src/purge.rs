@@ -1,5 +1,6 @@
-//! `quorate purge`: removes old snapshots, and the logs that no kept snapshot needs. For servers
-//! that do not purge by themselves (`autopurge.purgeInterval`); they may run meanwhile.
+//! `quorate purge`: removes old snapshots, and the logs that no retained snapshot needs. It is
+//! meant for servers that do not purge automatically (`autopurge.purgeInterval`), and can be used
+//! while they are running.
 
 use crate::sources;
 use clap::Args;
@@ -7,14 +8,15 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use storage::{Dirs, RETAIN_MIN, StdDisk};
 
-/// Remove old snapshots, and the transaction logs that the others do not need.
+/// Remove old snapshots, and the transaction logs that the remaining snapshots do not need.
 #[derive(Debug, Args)]
 #[command(after_help = "Exit codes: 0 done, 1 failure, 2 usage")]
 pub(crate) struct Arguments {
     /// The server's zoo.cfg
     #[arg(long, value_name = "ZOO_CFG")]
     config: Option<PathBuf>,
-    /// In place of --config: dataLogDir, then dataDir if that is another folder
+    /// Instead of --config: the dataLogDir, followed by the dataDir if that is a different
+    /// directory
     #[arg(
         value_name = "DATA_LOG_DIR DATA_DIR",
         num_args = 1..=2,
@@ -22,7 +24,7 @@ pub(crate) struct Arguments {
         conflicts_with = "config"
     )]
     folders: Vec<PathBuf>,
-    /// How many of the newest snapshots stay
+    /// Number of most recent snapshots to keep
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(RETAIN_MIN as u64..))]
     keep: u64,
 }
@@ -56,7 +58,7 @@ fn perform(arguments: &Arguments) -> Result<Vec<PathBuf>, String> {
     storage::purge(&StdDisk, &dirs, keep).map_err(|error| error.to_string())
 }
 
-/// The folders of the engine that the server runs.
+/// The directories of the engine that the server is configured to run.
 fn of_config(file: &Path) -> Result<Dirs, String> {
     let config = sources::finish(sources::of_file(file)?)?.config;
     let engine = config.ensemble.as_ref().map(|ensemble| ensemble.engine.kind);

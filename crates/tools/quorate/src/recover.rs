@@ -1,4 +1,4 @@
-//! `quorate recover`: makes a surviving member the start of a new ensemble.
+//! `quorate recover`: starts a new ensemble from a surviving member.
 
 use crate::serve::{BAD_CONFIG, fail};
 use crate::sources;
@@ -9,10 +9,11 @@ use std::io::Write;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-/// Start a new ensemble from a stopped server's data, after the quorum is lost for good.
+/// Start a new ensemble from a stopped server's data, after the quorum has been permanently lost.
 ///
-/// Writes that only the lost members had are gone. The command shows what this server has, and asks
-/// before it changes anything. Afterwards this server is the only voter.
+/// Writes that only the lost members had stored are lost. The command shows the state of this
+/// server's data, and asks for confirmation before it changes anything. Afterwards this server is
+/// the only voter.
 #[derive(Debug, Args)]
 #[command(after_help = AFTER_HELP)]
 pub(crate) struct Arguments {
@@ -22,7 +23,7 @@ pub(crate) struct Arguments {
     /// Do not ask for confirmation
     #[arg(long, conflicts_with = "check")]
     yes: bool,
-    /// Dry run: print what this server has, and change nothing
+    /// Dry run: print the state of this server's data, and change nothing
     #[arg(long)]
     check: bool,
 }

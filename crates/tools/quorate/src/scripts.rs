@@ -1,5 +1,6 @@
-//! The names of ZooKeeper's scripts: a link to the binary with such a name behaves as that script.
-//! So cron jobs, monitoring and muscle memory go on working without Java.
+//! Emulation of ZooKeeper's scripts: a link to the binary that has the name of a script behaves
+//! like that script. Cron jobs, monitoring and operators' habits therefore keep working without
+//! Java.
 
 mod environment;
 mod pid_file;
@@ -13,16 +14,16 @@ use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::Command;
 
-/// What a call by a script's name does.
+/// The result of invoking the binary under a script's name.
 pub(crate) enum Called {
-    /// The binary does what this command line of its own says.
+    /// The binary runs this equivalent `quorate` command line.
     As(Vec<OsString>),
-    /// It is done, and this is the exit code.
+    /// The script has finished, with this exit code.
     Done(u8),
 }
 
-/// Handles a call by the name of a script, or with its path as the first argument; `None` if it is
-/// neither.
+/// Handles an invocation under a script's name, or with a script's path as the first argument.
+/// Returns `None` for any other invocation.
 pub(crate) fn call(words: &[OsString]) -> Option<Called> {
     call_as(words).or_else(|| call_as(words.get(1..)?))
 }
@@ -41,7 +42,7 @@ fn call_as(words: &[OsString]) -> Option<Called> {
     })
 }
 
-/// `zkCli.sh`: replaces this process by `quorate shell`, with the flags that the scripts set.
+/// `zkCli.sh`: execs `quorate shell`, with the JVM flags that the configuration scripts set.
 fn shell(called: &Path, words: &[String]) -> Called {
     let (config_dir, words) = split_config_dir(words);
     let flags = Environment::find(called, config_dir, None).client_flags();
@@ -55,13 +56,13 @@ fn shell(called: &Path, words: &[String]) -> Called {
 }
 
 impl Called {
-    /// A command of this binary, and the words behind it.
+    /// Builds the command line for a subcommand of this binary, followed by `words`.
     fn quorate<T: AsRef<OsStr>>(command: &[&str], words: &[T]) -> Called {
         let first = ["quorate"].iter().chain(command).map(OsString::from);
         Called::As(first.chain(words.iter().map(|word| word.as_ref().to_owned())).collect())
     }
 
-    /// Ends with an error message and an exit code.
+    /// Prints an error message, and finishes with an exit code.
     fn failed(code: u8, text: &str) -> Called {
         eprintln!("{text}");
         Called::Done(code)

@@ -1,4 +1,5 @@
-//! `quorate serve`: reads arguments and files, runs a server, and stops it at a signal.
+//! `quorate serve`: reads the arguments and configuration files, runs a server, and stops it on a
+//! signal.
 
 use crate::check;
 use crate::logging::{self, Format, Logging, Rotation};
@@ -16,53 +17,54 @@ use trace::{Audit, Operation, Outcome};
 
 /// Run a coordination server.
 ///
-/// Without arguments: a standalone server on port 2181 with its data in ./quorate-data. With an
-/// existing zoo.cfg it runs that, on its data directory, in place.
+/// Without arguments, runs a standalone server on port 2181 that stores its data in ./quorate-data.
+/// Given an existing zoo.cfg, runs with that configuration and uses its data directory in place.
 #[derive(Debug, Args)]
 #[command(after_help = AFTER_HELP)]
 pub(crate) struct Arguments {
-    /// A zoo.cfg; or as ZooKeeper takes them: `clientPort dataDir`, then `tickTime maxClientCnxns`
+    /// A zoo.cfg file, or ZooKeeper's positional arguments: `clientPort dataDir`, optionally
+    /// followed by `tickTime maxClientCnxns`
     #[arg(value_name = "ZOO_CFG | CLIENT_PORT DATA_DIR", num_args = 0..=4)]
     pub(crate) positional: Vec<String>,
     /// Validate the configuration and its files, print each setting with its source, and exit
     #[arg(long)]
     pub(crate) check: bool,
-    /// Directory with zookeeper-env.sh and java.env, in place of ZOOCFGDIR
+    /// Directory that contains zookeeper-env.sh and java.env; overrides ZOOCFGDIR
     #[arg(long, value_name = "DIR")]
     pub(crate) config_dir: Option<PathBuf>,
-    /// Client port, in place of clientPort
+    /// Client port; overrides clientPort
     #[arg(long, value_name = "PORT")]
     pub(crate) port: Option<u16>,
-    /// Data directory, in place of dataDir
+    /// Data directory; overrides dataDir
     #[arg(long, value_name = "DIR")]
     pub(crate) data_dir: Option<PathBuf>,
-    /// What orders an ensemble's transactions, in place of engine: zab, raft, paxos or totem
+    /// Replication engine of the ensemble: zab, raft, paxos or totem; overrides the engine key
     #[arg(long, value_name = "ENGINE")]
     pub(crate) engine: Option<String>,
-    /// A server of the ensemble, as in zoo.cfg; may be repeated
+    /// A server of the ensemble, in the syntax of zoo.cfg; may be repeated
     #[arg(long = "server", value_name = "N=HOST:PORT:PORT...", value_parser = key_value)]
     pub(crate) servers: Vec<(String, String)>,
-    /// Which of the servers this is, if the data directory has no myid
+    /// ID of this server, if the data directory has no myid file
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(..=i64::MAX as u64))]
     pub(crate) id: Option<u64>,
-    /// Sets a key of zoo.cfg; may be repeated
+    /// Set a zoo.cfg key; may be repeated
     #[arg(long = "set", value_name = "KEY=VALUE", value_parser = key_value)]
     pub(crate) set: Vec<(String, String)>,
     /// Log level: error, warn, info, debug, trace, or tracing directives [default: info]
     #[arg(long, value_name = "LEVEL")]
     pub(crate) log_level: Option<String>,
-    /// Form of the log lines
+    /// Log format
     #[arg(long, value_enum, default_value_t)]
     pub(crate) log_format: Format,
-    /// File for the log, in place of stderr
+    /// Write the log to this file instead of stderr
     #[arg(long, value_name = "PATH")]
     pub(crate) log_file: Option<PathBuf>,
-    /// File for the audit log, in place of quorate.audit.file
+    /// Enable the audit log and write it to this file; overrides quorate.audit.file
     #[arg(long, value_name = "PATH")]
     pub(crate) audit_file: Option<PathBuf>,
     #[command(flatten)]
     pub(crate) rotation: Rotation,
-    /// Threads that serve connections [default: one per processor]
+    /// Number of threads that serve connections [default: one per processor]
     #[arg(long, value_name = "N", default_value_t = 0, hide_default_value = true)]
     pub(crate) workers: usize,
 }
@@ -137,7 +139,8 @@ fn serve(arguments: &Arguments, loaded: Loaded) -> ExitCode {
         initial_configuration: initial_configuration(arguments),
         properties,
     };
-    // Before the start, which may take long: orchestrators ask meanwhile.
+    // Open the HTTP ports before recovery, which may take a long time: orchestrators probe them in
+    // the meantime.
     let site = match Site::open(&config, about) {
         Ok(site) => site,
         Err(error) => return fail(FAILURE, &error.to_string()),
@@ -145,7 +148,7 @@ fn serve(arguments: &Arguments, loaded: Loaded) -> ExitCode {
     let options = Options { workers: arguments.workers, version };
     let started = match signals.wait_beside(recover(config, options)) {
         Ok(signal) => {
-            // The next start continues what this one has changed on the disk.
+            // The next startup resumes from any changes that this one has made on disk.
             tracing::info!(signal, "told to stop before clients were served");
             logging::flush();
             std::process::exit(0);
@@ -183,20 +186,21 @@ fn serve(arguments: &Arguments, loaded: Loaded) -> ExitCode {
     }
 }
 
-/// The text of the file that the server is started with, for `initial_configuration`. It was read
-/// a moment ago, so only a change just now can make this fail.
+/// The text of the configuration file, for `initial_configuration`. The file was just read, so this
+/// can only fail if it changed in between.
 fn initial_configuration(arguments: &Arguments) -> String {
     let [file] = arguments.positional.as_slice() else { return String::new() };
     properties::without_secrets(&std::fs::read(file).unwrap_or_default())
 }
 
-/// Loads the data on a thread of its own. With much data that takes long, and a signal must
-/// end it meanwhile: the kernel does not do that for the first process of a container.
+/// Loads the data on a separate thread. With a lot of data this takes a long time, during which a
+/// signal must still stop the process. The kernel does not apply default signal actions to PID 1 of
+/// a container.
 async fn recover(config: Config, options: Options) -> Result<Recovered<StdDisk>, StartError> {
     let (done, server) = tokio::sync::oneshot::channel();
     let thread = std::thread::Builder::new().name("start".to_owned());
     let spawned = thread.spawn(move || {
-        // If the receiver is gone, the process is about to end.
+        // If the receiver has been dropped, the process is about to exit.
         drop(done.send(Server::recover(config, options)));
     });
     spawned.map_err(StartError::System)?;
@@ -209,7 +213,7 @@ pub(crate) fn fail(code: u8, text: &str) -> ExitCode {
     ExitCode::from(code)
 }
 
-/// Raises the limit of open files as far as the system allows, since each connection needs one.
+/// Raises the open file limit to the hard limit, since each connection needs a file descriptor.
 pub(crate) fn raise_file_limit() {
     use rustix::process::{Resource, getrlimit, setrlimit};
     let mut limit = getrlimit(Resource::Nofile);

@@ -1,6 +1,6 @@
-//! SIGTERM and SIGINT: the first one stops the server in good order, the second one ends it at
-//! once. SIGHUP has log files opened anew; without such files it ends the process, as it does when
-//! a terminal is closed.
+//! Signal handling. The first SIGTERM or SIGINT stops the server gracefully, and a second one exits
+//! immediately. SIGHUP reopens the log files. Without log files SIGHUP terminates the process, as
+//! when a terminal is closed.
 
 use crate::logging;
 use std::convert::Infallible;
@@ -11,7 +11,7 @@ use std::task::Poll;
 use tokio::runtime::{Builder, Runtime};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-/// Receives the signals. As soon as it exists, they no longer end the process.
+/// Receives the signals. Once it exists, they no longer terminate the process.
 pub(crate) struct Signals {
     runtime: Runtime,
     terminate: Signal,
@@ -20,10 +20,10 @@ pub(crate) struct Signals {
 }
 
 impl Signals {
-    /// Takes the signals over; SIGHUP only if there are log files.
+    /// Installs the signal handlers; the one for SIGHUP only if there are log files.
     ///
     /// # Errors
-    /// If the system refuses.
+    /// If the handlers cannot be installed.
     pub(crate) fn take(has_log_files: bool) -> io::Result<Signals> {
         let runtime = Builder::new_current_thread().enable_io().build()?;
         let guard = runtime.enter();
@@ -40,8 +40,8 @@ impl Signals {
             .unwrap_or_else(|never| match never {})
     }
 
-    /// Waits for a signal or for `other`, whichever comes first, and returns the signal's name or
-    /// the result.
+    /// Waits for a signal or for `other`, whichever is first. Returns the signal's name, or the
+    /// result of `other` as the error.
     pub(crate) fn wait_beside<T>(
         &mut self,
         other: impl Future<Output = T>,
@@ -64,7 +64,8 @@ impl Signals {
         }))
     }
 
-    /// Lets the next signal end the process at once, with the exit code that shells use for SIGINT.
+    /// Makes the next signal exit the process immediately, with the exit code that shells use for
+    /// SIGINT.
     pub(crate) fn exit_at_next(mut self) {
         let watcher = std::thread::Builder::new().name("signals".to_owned());
         let spawned = watcher.spawn(move || {

@@ -1,4 +1,4 @@
-//! Collects a server's configuration from everywhere that ZooKeeper's start script looks: JVM
+//! Collects a server's configuration from all the sources that ZooKeeper's start script uses: JVM
 //! flags, the scripts that set them, `zoo.cfg`, the command line, and the other files of an
 //! ensemble.
 
@@ -49,20 +49,21 @@ pub(crate) fn of_file(file: &Path) -> Result<Sources, String> {
     of_file_and(file, None)
 }
 
-/// As [`of_file`], with the script's configuration directory in place of `ZOOCFGDIR`.
+/// Like [`of_file`], but uses `config_dir` instead of `ZOOCFGDIR`.
 pub(crate) fn of_file_and(file: &Path, config_dir: Option<&Path>) -> Result<Sources, String> {
     let name = file.to_string_lossy();
     let bytes = std::fs::read(file).map_err(|error| format!("{name}: {error}"))?;
     Ok(flags(Some(file), config_dir).file(&name, &bytes))
 }
 
-/// The configuration that the sources make on this machine.
+/// Resolves the sources into a configuration, using the files on this machine.
 pub(crate) fn finish(sources: Sources) -> Result<Loaded, String> {
     sources.config_on_disk(&read_file, &look_at).map_err(|errors| errors.to_string())
 }
 
-/// The flags in the environment, in the scripts beside a file, and in those of the configuration
-/// directory. ZooKeeper reads only the last, so they have the last word.
+/// Collects the JVM flags from the environment, from the scripts next to `file`, and from the
+/// scripts in the configuration directory. ZooKeeper reads only the latter scripts, so they take
+/// precedence.
 fn flags(file: Option<&Path>, config_dir: Option<&Path>) -> Sources {
     let config_dir =
         config_dir.map(Path::to_owned).or_else(|| variable("ZOOCFGDIR").map(PathBuf::from));
@@ -77,7 +78,7 @@ fn flags(file: Option<&Path>, config_dir: Option<&Path>) -> Sources {
     Sources::new().start_script(&variable, &scripts, launcher)
 }
 
-/// Those of the [`START_SCRIPTS`] that a directory has.
+/// Reads the [`START_SCRIPTS`] that exist in a directory.
 pub(crate) fn start_scripts(dir: &Path) -> Vec<Script> {
     let read = |path: PathBuf| {
         let bytes = std::fs::read(&path).map_err(|error| error.to_string());
@@ -91,7 +92,7 @@ pub(crate) fn start_scripts(dir: &Path) -> Vec<Script> {
         .collect()
 }
 
-/// A variable of the environment, if it is set and not empty.
+/// An environment variable, if it is set and not empty.
 pub(crate) fn variable(name: &str) -> Option<String> {
     let value = std::env::var_os(name)?.to_string_lossy().into_owned();
     Some(value).filter(|value| !value.is_empty())
@@ -106,7 +107,7 @@ fn read_file(path: &Path) -> Result<Option<Vec<u8>>, String> {
     }
 }
 
-/// What a folder holds. A folder that cannot be read may hold a database.
+/// Classifies the contents of a directory. An unreadable directory is assumed to hold a database.
 fn look_at(dir: &Path) -> Folder {
     let is_empty = |place: &&str| match std::fs::read_dir(dir.join(place)) {
         Ok(mut entries) => entries.next().is_none(),
@@ -124,7 +125,7 @@ fn look_at(dir: &Path) -> Folder {
     Folder { holds, path: without_links(dir) }
 }
 
-/// The path of a folder without links, even if the folder does not exist yet.
+/// Resolves the symbolic links in a directory's path, even if the directory does not exist yet.
 fn without_links(dir: &Path) -> PathBuf {
     let absolute = std::path::absolute(dir).unwrap_or_else(|_| dir.to_owned());
     let mut path = PathBuf::new();
@@ -143,5 +144,5 @@ fn without_links(dir: &Path) -> PathBuf {
     path
 }
 
-/// The folders in which the engines keep their data, below `dataDir` and `dataLogDir`.
+/// The subdirectories of `dataDir` and `dataLogDir` that are checked for a database.
 const DATABASES: [&str; 2] = ["version-2", "raft/version-2"];

@@ -1,7 +1,8 @@
-//! `quorate test-server`: the servers of `quorate-test` for tests in other languages.
+//! `quorate test-server`: makes the servers of `quorate-test` available to tests in other
+//! languages.
 //!
-//! It prints where the members are, then reads commands from its input, a line each, and answers each
-//! with a line. It ends with its input, so that no test leaves one behind.
+//! It prints the members' addresses, then reads one command per line from stdin, and responds to
+//! each with one line. It exits when stdin is closed, so that no test leaves a server running.
 
 use clap::Args;
 use quorate_client::Identity;
@@ -11,14 +12,14 @@ use std::process::ExitCode;
 use std::str::FromStr;
 use std::time::Duration;
 
-/// Run a server for tests, with faults on demand.
+/// Run a server for tests, with fault injection on demand.
 #[derive(Debug, Args)]
 #[command(after_help = AFTER_HELP)]
 pub(crate) struct Arguments {
-    /// Run an ensemble of three
+    /// Run an ensemble of three members
     #[arg(long, conflicts_with = "set")]
     ensemble: bool,
-    /// A setting of a zoo.cfg
+    /// Set a zoo.cfg key; may be repeated
     #[arg(long, value_name = "KEY=VALUE", value_parser = setting)]
     set: Vec<(String, String)>,
 }
@@ -108,7 +109,7 @@ impl Stage {
         Ok(())
     }
 
-    /// What is not about the network.
+    /// Executes the commands that are not network faults.
     fn steer(&mut self, n: usize, words: &[&str]) -> Result<(), String> {
         let done = match (words, &mut *self) {
             (["expire", id, password], _) => self.member(n)?.expire(identity(id, password)?),

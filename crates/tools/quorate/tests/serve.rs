@@ -1,4 +1,4 @@
-//! `quorate serve` as a process: arguments, exit codes, signals, and what a kill leaves.
+//! Tests `quorate serve` as a process: arguments, exit codes, signals, and durability after a kill.
 
 #![allow(clippy::unwrap_used, reason = "helpers of tests")]
 
@@ -35,7 +35,7 @@ fn run(arguments: &[&str]) -> Output {
 }
 
 impl Served {
-    /// Starts a server and waits until it serves.
+    /// Starts a server and waits until it is serving.
     fn start(dir: &Path, more: &[&str]) -> Served {
         let dir = dir.to_str().unwrap();
         let first = ["serve", "--port", "0", "--data-dir", dir];
@@ -63,7 +63,7 @@ impl Served {
             .unwrap();
     }
 
-    /// Waits for its end; gives the exit code and the rest of its log.
+    /// Waits for the server to exit. Returns its exit code and the rest of its log.
     fn end(mut self) -> (Option<i32>, String) {
         let mut log = String::new();
         self.log.read_to_string(&mut log).unwrap();
@@ -119,7 +119,7 @@ impl Client {
         self.error() == Some(0)
     }
 
-    /// The next reply's error; `None` at the end.
+    /// The error code of the next reply; `None` if the connection has closed.
     fn error(&mut self) -> Option<i32> {
         let frame = self.frame()?;
         let mut reader = Reader::new(&frame);
@@ -174,7 +174,8 @@ fn a_kill_loses_nothing_that_was_acknowledged() {
         for node in 0..acknowledged {
             assert!(client.exists(&format!("/n{node}")), "{node} in round {round}");
         }
-        // Some of an earlier round may be there without an answer; those are passed over.
+        // Some nodes from an earlier round may exist although they were never acknowledged; their
+        // errors are ignored.
         for node in acknowledged..acknowledged + 200 {
             client.create(&format!("/n{node}"));
         }

@@ -1,7 +1,7 @@
-//! The socket of a connection, with TLS or without.
+//! The socket of a connection, with or without TLS.
 //!
-//! Over TLS a read also goes on until the socket is empty or the buffer is full, so that epoll
-//! reports whatever comes later.
+//! As on a plain socket, a TLS read continues until the socket is drained or the buffer is full, so
+//! that edge-triggered epoll reports data that arrives later.
 
 use rustix::fd::OwnedFd;
 use rustix::io::Errno;
@@ -19,7 +19,7 @@ pub(crate) struct Channel {
     tls: Option<Box<ClientConnection>>,
 }
 
-/// The socket, as rustls wants it.
+/// Adapts the socket to the `Read` and `Write` traits that rustls needs.
 struct Raw<'a>(&'a OwnedFd);
 
 impl Channel {
@@ -31,7 +31,7 @@ impl Channel {
         let Some(config) = tls else { return Ok(Channel { socket, tls: None }) };
         let tls = ClientConnection::new(Arc::clone(config), server_name(name)?);
         let mut tls = tls.map_err(io::Error::other)?;
-        // What waits is bounded by the window of requests.
+        // The request window already bounds the buffered data.
         tls.set_buffer_limit(None);
         Ok(Channel { socket, tls: Some(Box::new(tls)) })
     }
@@ -40,12 +40,12 @@ impl Channel {
         &self.socket
     }
 
-    /// Whether TLS has bytes of its own to send.
+    /// Whether the TLS layer has buffered bytes to send.
     pub(crate) fn is_unsent(&self) -> bool {
         self.tls.as_ref().is_some_and(|tls| tls.wants_write())
     }
 
-    /// Sends some bytes; `None` if the socket takes none now.
+    /// Sends some bytes. Returns `None` if the socket would block.
     #[inline]
     pub(crate) fn send(&mut self, bytes: &[u8]) -> io::Result<Option<usize>> {
         let Some(tls) = &mut self.tls else { return would_block(Raw(&self.socket).write(bytes)) };
@@ -54,7 +54,7 @@ impl Channel {
         Ok(Some(taken))
     }
 
-    /// Sends what TLS holds.
+    /// Sends the bytes that the TLS layer has buffered.
     pub(crate) fn push(&mut self) -> io::Result<()> {
         match &mut self.tls {
             Some(tls) => push(tls, &self.socket),
@@ -62,7 +62,7 @@ impl Channel {
         }
     }
 
-    /// Reads what has arrived; `None` if that is nothing.
+    /// Reads the available bytes. Returns `None` if there are none.
     #[inline]
     pub(crate) fn read(&mut self, buffer: &mut [u8]) -> io::Result<Option<usize>> {
         match &mut self.tls {
@@ -71,7 +71,8 @@ impl Channel {
         }
     }
 
-    /// Drops what has arrived, up to the buffer's size. Without TLS the kernel does not copy it.
+    /// Discards the available bytes, up to the buffer's size. Without TLS the kernel does not copy
+    /// them.
     pub(crate) fn discard(&mut self, buffer: &mut [u8]) -> io::Result<Option<usize>> {
         match &mut self.tls {
             Some(tls) => read(tls, &self.socket, buffer),
@@ -86,7 +87,7 @@ pub(crate) fn server_name(name: &str) -> io::Result<ServerName<'static>> {
     ServerName::try_from(name).map_err(|error| io::Error::new(io::ErrorKind::InvalidInput, error))
 }
 
-/// The name of a server that is known by its address alone.
+/// The TLS server name for a server of which only the IP address is known.
 pub(crate) fn name_of(address: SocketAddr) -> String {
     address.ip().to_string()
 }
@@ -114,7 +115,7 @@ fn read(
                 continue;
             }
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
-            // The other side has closed the connection without saying so.
+            // The peer closed the connection without a TLS close_notify.
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(Some(filled)),
             Err(error) => return Err(error),
         }
@@ -122,7 +123,7 @@ fn read(
             None => return Ok((filled > 0).then_some(filled)),
             Some(_) => {
                 let processed = tls.process_new_packets().map_err(io::Error::other);
-                // The answer of a handshake, or the alert that says what was wrong.
+                // Send the handshake response, or the alert that describes the error.
                 push(tls, socket)?;
                 processed?;
             }

@@ -1,4 +1,4 @@
-//! One connection: its socket, its session, and its requests without a reply.
+//! One connection: its socket, its session, and its requests in flight.
 
 use crate::access::Access;
 use crate::load::channel::Channel;
@@ -19,29 +19,29 @@ use wire::ConnectRequest;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum State {
     Closed,
-    /// The connection asks for a session as soon as the socket is connected.
+    /// The connection requests a session as soon as the socket is connected.
     Opening,
-    /// The connection has a session, and logs in.
+    /// The connection has a session, and is authenticating with SASL.
     LoggingIn,
     /// Requests may be sent.
     Ready,
-    /// The connection has asked for the end of its session.
+    /// The connection has sent the request to close its session.
     Closing,
 }
 
-/// Whether a connection waits for replies.
+/// Whether a connection pipelines its requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Manner {
-    /// Requests are sent while others have no reply yet.
+    /// Requests are sent while earlier requests are still in flight.
     Pipelined,
-    /// Each request waits for the reply to the one before.
+    /// Each request waits for the reply to the previous request.
     InTurn,
 }
 
-/// A request without its reply.
+/// A request in flight.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Pending {
-    /// The time from which the latency counts, in ns: when it was sent, or when it was due.
+    /// The start of the latency measurement, in ns: when the request was sent, or when it was due.
     pub(crate) since: u64,
     pub(crate) xid: i32,
     pub(crate) slot: u8,
@@ -52,27 +52,27 @@ pub(crate) struct Connection {
     pub(crate) state: State,
     pub(crate) lane: Lane,
     pub(crate) pending: VecDeque<Pending>,
-    /// Bytes to send. The first `written` of them are sent already.
+    /// Bytes to send. The first `written` of them have already been sent.
     pub(crate) out: Vec<u8>,
     written: usize,
     pub(crate) scanner: Scanner,
     channel: Option<Channel>,
-    /// The login that is under way.
+    /// The SASL exchange in progress.
     pub(crate) login: Option<Exchange>,
     /// The xid of the last request.
     pub(crate) xid: i32,
-    /// The number of sockets that the connection has had. An event with a lower one is of an
-    /// earlier socket, and is ignored.
+    /// The number of sockets that the connection has opened. An event with a lower generation
+    /// belongs to an earlier socket, and is ignored.
     pub(crate) generation: u32,
-    /// When the connection began to open, in ns.
+    /// When the connection attempt started, in ns.
     pub(crate) opened_at: u64,
     /// When bytes were last sent, in ns.
     pub(crate) sent_at: u64,
-    /// When a ping was sent that has no reply yet.
+    /// When the ping in flight was sent, if there is one.
     pub(crate) pinged_at: Option<u64>,
-    /// Of a watcher: the numbers of three writes to the watched node. It has asked for a watch for
-    /// `asked`, knows that the watch for `armed` is set, and has got the event of `heard`, or need
-    /// not get it.
+    /// For a watcher, three sequence numbers of writes to the watched node: `asked` is the write
+    /// for which it has requested a watch, `armed` the write for which the watch is known to be
+    /// set, and `heard` the last write whose event it has received or does not need.
     pub(crate) asked: u64,
     pub(crate) armed: u64,
     pub(crate) heard: u64,
@@ -82,8 +82,8 @@ impl Connection {
     pub(crate) fn new(number: u64) -> Connection {
         Connection {
             state: State::Closed,
-            // Lanes begin at different keys, so that connections with sequential keys do not use
-            // the same ones at the same time.
+            // Each lane starts at a different key, so that connections with sequential keys do not
+            // use the same key at the same time.
             lane: Lane { number, created: 0, cursor: number.wrapping_mul(7919) },
             pending: VecDeque::new(),
             out: Vec::new(),
@@ -102,10 +102,10 @@ impl Connection {
         }
     }
 
-    /// Begins to connect, and prepares the request for a session. The socket can be polled then.
+    /// Starts connecting, and queues the session request. The socket can be polled afterwards.
     ///
-    /// [`Connection::flush`] may be called at once. It returns the reason if connecting fails, and
-    /// a local connection is made by then.
+    /// [`Connection::flush`] may be called immediately. It returns the error if connecting has
+    /// failed, and a local connection is already established by then.
     pub(crate) fn open(
         &mut self,
         (host, name): (SocketAddr, &str),
@@ -119,7 +119,7 @@ impl Connection {
         let socket = rustix::net::socket_with(family, SocketType::STREAM, flags, None)?;
         match manner {
             Manner::Pipelined => sockopt::set_tcp_nodelay(&socket, true)?,
-            // The kernel sends no acknowledgement of its own: the next request carries it.
+            // Suppress separate TCP ACKs: the ACK is piggybacked on the next request.
             Manner::InTurn => sockopt::set_tcp_quickack(&socket, false)?,
         }
         match rustix::net::connect(&socket, &host) {
@@ -135,7 +135,7 @@ impl Connection {
         Ok(())
     }
 
-    /// From now on a read waits for data, for [`READ_TIME_MAX`] at most.
+    /// Makes reads blocking, with a timeout of [`READ_TIME_MAX`].
     pub(crate) fn wait_in_reads(&self) -> io::Result<()> {
         let socket = self.channel.as_ref().ok_or_else(closed)?.socket();
         sockopt::set_socket_timeout(socket, sockopt::Timeout::Recv, Some(READ_TIME_MAX))?;
@@ -147,13 +147,13 @@ impl Connection {
         Ok(self.channel.as_ref().ok_or_else(closed)?.socket())
     }
 
-    /// Whether the socket has yet to take something.
+    /// Whether any bytes are still waiting to be sent.
     #[inline]
     pub(crate) fn is_unsent(&self) -> bool {
         !self.out.is_empty() || self.channel.as_ref().is_some_and(Channel::is_unsent)
     }
 
-    /// Sends as much as the socket takes now.
+    /// Sends as much as the socket accepts without blocking.
     pub(crate) fn flush(&mut self, now: u64) -> io::Result<()> {
         let Some(channel) = &mut self.channel else { return Err(closed()) };
         while self.written < self.out.len() {
@@ -170,13 +170,13 @@ impl Connection {
         channel.push()
     }
 
-    /// Reads what has arrived; `None` if that is nothing.
+    /// Reads the available bytes. Returns `None` if there are none.
     #[inline]
     pub(crate) fn read(&mut self, buffer: &mut [u8]) -> io::Result<Option<usize>> {
         self.channel.as_mut().ok_or_else(closed)?.read(buffer)
     }
 
-    /// Drops what has arrived, up to the buffer's size.
+    /// Discards the available bytes, up to the buffer's size.
     pub(crate) fn discard(&mut self, buffer: &mut [u8]) -> io::Result<Option<usize>> {
         self.channel.as_mut().ok_or_else(closed)?.discard(buffer)
     }
@@ -188,7 +188,7 @@ impl Connection {
         self.xid
     }
 
-    /// Closes the socket, and forgets all requests without a reply.
+    /// Closes the socket, and drops all requests in flight.
     pub(crate) fn close(&mut self) {
         self.channel = None;
         self.login = None;
@@ -206,7 +206,7 @@ fn closed() -> io::Error {
     io::ErrorKind::NotConnected.into()
 }
 
-/// The frame that asks for a new session.
+/// Builds the frame that requests a new session.
 pub(crate) fn handshake(timeout_ms: u32) -> Vec<u8> {
     let mut body = Vec::new();
     let request = ConnectRequest::new_session(i32::try_from(timeout_ms).unwrap_or(i32::MAX));
@@ -216,10 +216,10 @@ pub(crate) fn handshake(timeout_ms: u32) -> Vec<u8> {
     frame
 }
 
-/// The longest time that a read waits.
+/// The timeout of a blocking read.
 const READ_TIME_MAX: Duration = Duration::from_millis(20);
 
-/// The error in a reply. A multi has it among its results.
+/// Returns the error code of a reply. For a multi, the code is in its results.
 #[inline]
 pub(crate) fn error_of(frame: &Frame, is_multi: bool) -> Option<i32> {
     let err = frame.int(ERR_OFFSET)?;
@@ -233,8 +233,8 @@ pub(crate) fn error_of(frame: &Frame, is_multi: bool) -> Option<i32> {
     }
 }
 
-/// Offsets in the payload of a reply. It begins with xid, zxid and err. In a multi follow type,
-/// done and err of the first result, and then its body.
+/// Offsets in the payload of a reply, which starts with xid, zxid and err. In a multi, these are
+/// followed by the type, done and err of the first result, and then by its body.
 const ERR_OFFSET: usize = 12;
 const FIRST_RESULT_OFFSET: usize = 16;
 const FIRST_ERROR_OFFSET: usize = 25;

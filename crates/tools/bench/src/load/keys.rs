@@ -1,26 +1,26 @@
-//! Chooses the keys that requests name.
+//! Chooses the key of each request.
 
 use base::Rng;
 use clap::ValueEnum;
 
-/// How requests spread over the keys.
+/// How requests are distributed over the keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, serde::Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Distribution {
-    /// Every key alike.
+    /// All keys are equally likely.
     Uniform,
-    /// Key n with a weight of 1 / n^0.99: few keys get most requests.
+    /// Key n has a weight of 1 / n^0.99: a few keys get most requests.
     Zipf,
-    /// One key after the other, every connection from a place of its own.
+    /// Keys in order; each connection starts at a different key.
     Sequential,
 }
 
-/// Chooses keys by a distribution.
+/// Chooses keys according to a distribution.
 #[derive(Clone, Debug)]
 pub struct Keys {
     count: u64,
     distribution: Distribution,
-    /// For Zipf only: a sample of keys, in which each is as frequent as its weight says.
+    /// For Zipf only: a sample of keys, in which the frequency of each key matches its weight.
     table: Vec<u32>,
     rng: Rng,
 }
@@ -44,7 +44,8 @@ impl Keys {
         Keys { count, distribution, table, rng: Rng::new(seed) }
     }
 
-    /// The next key. `cursor` belongs to the connection.
+    /// Returns the next key. `cursor` is the connection's position, for the sequential
+    /// distribution.
     #[inline]
     pub fn pick(&mut self, cursor: &mut u64) -> u64 {
         match self.distribution {
@@ -59,7 +60,7 @@ impl Keys {
         }
     }
 
-    /// Returns true in `percent` of 100 cases.
+    /// Returns true with a probability of `percent` percent.
     #[inline]
     pub fn percent(&mut self, percent: u64) -> bool {
         self.rng.percent(percent)

@@ -1,44 +1,45 @@
-//! The login of a connection, between its session and its first request.
+//! SASL authentication of a connection, after its session is established and before its first
+//! request.
 //!
-//! A server's token is longer than what the scanner keeps of a frame, so the frames of a login are
-//! gathered here.
+//! A server token is longer than the frame prefix that the scanner keeps, so this module buffers
+//! the SASL frames itself.
 
 use jute::{Encode, Reader, put_buffer};
 use sasl::{Initiator, Reply};
 use wire::{OpCode, RequestHeader};
 
-/// A login that has begun.
+/// A SASL exchange in progress.
 #[derive(Debug)]
 pub(crate) struct Exchange {
     client: Box<dyn Initiator>,
-    /// Whether the server has answered with a token yet.
+    /// Whether the server has sent a token yet.
     is_answered: bool,
-    /// The beginning of the server's next frame.
+    /// The part of the server's next frame received so far.
     received: Vec<u8>,
 }
 
-/// What follows from the server's bytes.
+/// The next step after receiving bytes from the server.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Next {
-    /// More must come.
+    /// Wait for more bytes.
     Wait,
-    /// This frame is to be sent.
+    /// Send this frame.
     Send(Vec<u8>),
-    /// The client has logged in.
+    /// The client is authenticated.
     Done,
 }
 
 impl Exchange {
-    /// Begins a login. The frame is to be sent.
+    /// Starts the exchange. The caller must send the returned frame.
     pub(crate) fn begin(client: Box<dyn Initiator>) -> (Exchange, Vec<u8>) {
         let frame = request(&client.first_token());
         (Exchange { client, is_answered: false, received: Vec::new() }, frame)
     }
 
-    /// Takes bytes from the server.
+    /// Processes bytes from the server.
     ///
     /// # Errors
-    /// Why there is no login.
+    /// The reason why authentication failed.
     pub(crate) fn take(&mut self, bytes: &[u8]) -> Result<Next, String> {
         self.received.extend_from_slice(bytes);
         let Some((length, rest)) = self.received.split_first_chunk::<4>() else {
@@ -56,17 +57,17 @@ impl Exchange {
         self.answer(&frame)
     }
 
-    /// Takes a whole frame, without its length.
+    /// Processes a complete frame, without its length prefix.
     ///
     /// # Errors
-    /// Why there is no login.
+    /// The reason why authentication failed.
     pub(crate) fn answer(&mut self, frame: &[u8]) -> Result<Next, String> {
         let err = frame.get(12..16).map(|err| i32::from_be_bytes([err[0], err[1], err[2], err[3]]));
         if err != Some(0) {
             return Err(format!("the server refuses the login: {}", self.client.refusal()));
         }
         let token = Reader::new(&frame[16..]).buffer().ok().flatten();
-        // Java's server says nothing more to a client that has the last word.
+        // The Java server sends no token if the client's token completed the exchange.
         let token =
             token.or(self.is_answered.then_some(&[][..])).ok_or("the server has no logins")?;
         self.is_answered = true;
@@ -86,5 +87,5 @@ fn request(token: &[u8]) -> Vec<u8> {
     frame
 }
 
-/// A token has at most 4 KiB.
+/// The frame size limit. A token is at most 4 KiB.
 const FRAME_SIZE_MAX: usize = 8 << 10;

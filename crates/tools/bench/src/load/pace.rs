@@ -1,8 +1,9 @@
-//! The schedule of an open loop: when each request is due.
+//! The schedule of an open-loop load: when each request is due.
 //!
-//! The schedule does not depend on the server. Request n is due at start + n / rate, even while all
-//! connections are full. A late request keeps its due time, and its latency counts from there.
-//! Otherwise a server that stalls would only delay the requests that would show it.
+//! The schedule does not depend on the server. Request n is due at start + n / rate, even while the
+//! windows of all connections are full. A late request keeps its due time, and its latency is
+//! measured from that time. Otherwise a stalled server would delay the very requests that would
+//! reveal the stall (coordinated omission).
 
 /// The schedule for a fixed rate. Times are in ns on the caller's clock.
 #[derive(Clone, Debug)]
@@ -13,10 +14,11 @@ pub struct Schedule {
 }
 
 impl Schedule {
-    /// The first request is due at `start`, and then `per_second` in each second.
+    /// Creates a schedule of `per_second` requests per second, the first of which is due at
+    /// `start`.
     ///
     /// # Panics
-    /// If the rate is not above 0.
+    /// If the rate is not positive.
     #[must_use]
     pub fn new(start: u64, per_second: f64) -> Schedule {
         assert!(per_second > 0.0, "a rate is positive");
@@ -55,7 +57,7 @@ mod tests {
                 taken += 1;
             }
         }
-        assert_eq!(taken, 60_001); // both ends of two seconds
+        assert_eq!(taken, 60_001); // two seconds, both ends inclusive
     }
 
     #[test]
@@ -63,7 +65,7 @@ mod tests {
         let mut schedule = Schedule::new(0, 1000.0);
         assert_eq!(schedule.take(0), Some(0));
         assert_eq!(schedule.take(999_999), None);
-        // The server stalled for 5 ms: five requests are owed, each from when it was due.
+        // The server stalled for 5 ms: five requests are overdue, and each keeps its due time.
         let owed: Vec<u64> = std::iter::from_fn(|| schedule.take(5_000_000)).collect();
         assert_eq!(owed, [1_000_000, 2_000_000, 3_000_000, 4_000_000, 5_000_000]);
         assert_eq!(schedule.next_due(), 6_000_000);

@@ -1,45 +1,45 @@
-//! The plan of a measurement: its workload, size, pace and length.
+//! The plan of a measurement: its workload, size, rate and duration.
 
 use crate::load::keys::Distribution;
 use clap::{Args, ValueEnum};
 use serde::Serialize;
 
-/// What the connections do.
+/// The type of workload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Kind {
-    /// Reads nodes.
+    /// Read znodes.
     Get,
-    /// Asks whether nodes exist.
+    /// Check whether znodes exist.
     Exists,
-    /// Replaces nodes' data.
+    /// Overwrite the data of znodes.
     Set,
-    /// Creates nodes of new names.
+    /// Create znodes with unique names.
     Create,
-    /// Creates nodes that the server numbers.
+    /// Create sequential znodes.
     Sequential,
-    /// Reads and writes, by --read-percent.
+    /// Mix reads and writes according to --read-percent.
     Mixed,
-    /// Waits for the leader's commits.
+    /// Send sync requests, which wait for the leader's commits.
     Sync,
-    /// Replaces the data of --multi-size nodes at once.
+    /// Overwrite the data of --multi-size znodes in one multi.
     Multi,
-    /// Lists a node of --children children.
+    /// List a znode that has --children children.
     Children,
-    /// Pings.
+    /// Send pings.
     Ping,
-    /// One connection sets a node that all others watch; counts events.
+    /// One connection writes a znode that all others watch; counts watch events.
     Watch,
-    /// Opens and closes sessions; counts pairs.
+    /// Open and close sessions; counts open-close pairs.
     Churn,
-    /// Opens sessions, --at-once at a time, until all are open; counts sessions.
+    /// Open sessions, --at-once at a time, until all are open; counts sessions.
     Storm,
-    /// Holds sessions open; counts the pings that keep them.
+    /// Hold idle sessions open; counts their keep-alive pings.
     Idle,
 }
 
 impl Kind {
-    /// The kinds of requests whose latencies are kept, by slot.
+    /// The request types whose latencies are recorded, indexed by slot.
     #[must_use]
     pub fn slots(self) -> &'static [&'static str] {
         match self {
@@ -59,7 +59,7 @@ impl Kind {
         }
     }
 
-    /// How many of the slots, from the first on, make the operations that are counted.
+    /// The number of leading slots that count as operations.
     #[must_use]
     pub fn counted(self) -> usize {
         match self {
@@ -80,7 +80,7 @@ impl Kind {
         }
     }
 
-    /// Whether its connections send requests one after the other, by window or rate.
+    /// Whether connections send a continuous stream of requests, limited by the window or the rate.
     #[must_use]
     pub fn is_steady(self) -> bool {
         match self {
@@ -98,7 +98,7 @@ impl Kind {
         }
     }
 
-    /// Whether sessions that do nothing are all that it asks a server to keep.
+    /// Whether the workload only makes the server hold idle sessions.
     #[must_use]
     pub fn holds_sessions(self) -> bool {
         matches!(self, Kind::Storm | Kind::Idle)
@@ -111,59 +111,60 @@ impl Kind {
     }
 }
 
-/// One measurement.
+/// The parameters of one measurement.
 #[derive(Clone, Debug, PartialEq, Args)]
 #[command(next_help_heading = "Load")]
 pub struct Load {
-    /// What the connections do
+    /// Type of workload
     #[arg(long = "workload", short = 'w', value_enum, default_value_t = Kind::Mixed)]
     pub kind: Kind,
-    /// Connections, a session each; with `watch`, one more than watchers
+    /// Number of connections, each with its own session; with `watch`, one writes and the rest
+    /// watch
     #[arg(long, short = 'c', default_value_t = DEFAULT.connections)]
     pub connections: usize,
-    /// Requests that a connection has under way at most
+    /// Maximum number of requests in flight per connection
     #[arg(long, default_value_t = DEFAULT.window)]
     pub window: usize,
-    /// Requests per second over all connections, due whether the server keeps up or not; latency
-    /// counts from then
+    /// Fixed rate in requests per second over all connections, whether or not the server keeps up;
+    /// latency is measured from the time a request was due
     #[arg(long)]
     pub rate: Option<f64>,
-    /// Bytes of data per node
+    /// Bytes of data per znode
     #[arg(long, default_value_t = DEFAULT.value_size)]
     pub value_size: usize,
-    /// Nodes that requests choose from
+    /// Number of znodes that requests are spread over
     #[arg(long, default_value_t = DEFAULT.keys)]
     pub keys: u64,
-    /// How they choose
+    /// How requests are distributed over the znodes
     #[arg(long, value_enum, default_value_t = DEFAULT.distribution)]
     pub distribution: Distribution,
-    /// Reads among 100 requests of `mixed`
+    /// Percentage of reads in `mixed`
     #[arg(long, default_value_t = DEFAULT.read_percent)]
     pub read_percent: u64,
-    /// Nodes in one `multi`
+    /// Number of znodes in one `multi`
     #[arg(long, default_value_t = DEFAULT.multi_size)]
     pub multi_size: usize,
-    /// Children of the node that `children` lists
+    /// Number of children of the znode that `children` lists
     #[arg(long, default_value_t = DEFAULT.children)]
     pub children: u64,
-    /// Sessions that are being opened at a time
+    /// Number of sessions that are opened concurrently
     #[arg(long, default_value_t = DEFAULT.at_once)]
     pub at_once: usize,
-    /// Threads of the load generator
+    /// Number of load generator threads
     #[arg(long, default_value_t = DEFAULT.threads)]
     pub threads: usize,
-    /// The session time-out to ask for, in ms
+    /// Session timeout to request, in ms
     #[arg(long, default_value_t = DEFAULT.session_timeout_ms)]
     pub session_timeout_ms: u32,
-    /// Seconds before counting begins
+    /// Seconds of warm-up before the measurement starts
     #[arg(long, default_value_t = DEFAULT.warm_up)]
     pub warm_up: f64,
-    /// Seconds that count
+    /// Seconds to measure
     #[arg(long, short = 's', default_value_t = DEFAULT.seconds)]
     pub seconds: f64,
 }
 
-/// The plan without any option.
+/// The default plan.
 pub const DEFAULT: Load = Load {
     kind: Kind::Mixed,
     connections: 16,
@@ -186,7 +187,7 @@ impl Load {
     /// Checks that the plan can be run.
     ///
     /// # Errors
-    /// A sentence for the user who wrote the command line.
+    /// A message for the user that names the invalid option.
     pub fn validate(&self) -> Result<(), String> {
         let counts = [
             ("--connections", self.connections as u64),
@@ -220,7 +221,7 @@ impl Load {
         Ok(())
     }
 
-    /// Whether a reply is mostly data that nobody looks at.
+    /// Whether replies consist mostly of data that the load generator ignores.
     #[must_use]
     pub fn has_long_replies(&self) -> bool {
         let size = match self.kind {
@@ -240,21 +241,22 @@ impl Load {
         size >= LONG_REPLY_MIN
     }
 
-    /// Threads in use: a fan-out has one, so that its rounds need no coordination.
+    /// The number of threads actually used. `watch` uses one, so that its rounds need no
+    /// coordination.
     #[must_use]
     pub fn threads_in_use(&self) -> usize {
         if self.kind == Kind::Watch { 1 } else { self.threads.min(self.connections) }
     }
 }
 
-/// The length in a reply of a child's name with its length field, in bytes.
+/// The size of a child's name in a reply, including its length field, in bytes.
 const CHILD_SIZE: u64 = 13;
-/// From this size on, in bytes, it pays to read the beginning of a reply alone, although that takes
-/// one more system call.
+/// The reply size, in bytes, from which reading only the start of a reply is worth the extra system
+/// call.
 const LONG_REPLY_MIN: u64 = 16 * 1024;
-/// The names of keys have eight digits.
+/// Key names have eight digits.
 const KEYS_MAX: u64 = 100_000_000;
-/// The names of the connections' directories have six digits. An address has far fewer ports
+/// The names of the per-connection parent znodes have six digits. An IP address has far fewer ports
 /// anyway.
 const CONNECTIONS_MAX: usize = 1_000_000;
 

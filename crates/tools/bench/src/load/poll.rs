@@ -1,35 +1,35 @@
-//! Waits on epoll for sockets, or for a moment.
+//! Waits with epoll for socket events or a deadline.
 //!
-//! Each socket is added once, edge-triggered for both directions, so nothing has to be registered
-//! under load. A timer descriptor wakes the thread at a moment. It is set only when the next moment
-//! changes, where a timeout would have to be set at every wait.
+//! Each socket is registered once, edge-triggered for both directions, so no registration happens
+//! under load. A timerfd wakes the thread at the deadline. It is set only when the next deadline
+//! changes, whereas an epoll timeout would have to be set for every wait.
 
 use rustix::event::epoll::{self, EventData, EventFlags};
 use rustix::fd::{AsFd, OwnedFd};
 use rustix::time::{Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, Timespec};
 use std::io;
 
-/// What has happened to a socket.
+/// The events reported for a socket.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Readiness {
     pub(crate) index: usize,
     pub(crate) generation: u32,
     pub(crate) readable: bool,
     pub(crate) writable: bool,
-    /// Whether the other side has closed the connection, or it has failed.
+    /// Whether the peer has closed the connection, or the connection has failed.
     pub(crate) is_over: bool,
 }
 
 pub(crate) struct Poll {
     epoll: OwnedFd,
     timer: OwnedFd,
-    /// The moment for which the timer is set; 0 for none.
+    /// The deadline for which the timer is set; 0 for none.
     set_to: u64,
     events: Vec<epoll::Event>,
 }
 
 const TIMER: u64 = u64::MAX;
-/// How many sockets are handled at a time. The events of others wait in the kernel.
+/// The maximum number of events per wait. Further events stay queued in the kernel.
 const EVENTS_MAX: usize = 256;
 
 impl Poll {
@@ -42,15 +42,15 @@ impl Poll {
         Ok(Poll { epoll, timer, set_to: 0, events: Vec::with_capacity(EVENTS_MAX) })
     }
 
-    /// Begins to watch a socket.
+    /// Registers a socket.
     pub(crate) fn add(&self, fd: impl AsFd, index: usize, generation: u32) -> io::Result<()> {
         let token = (u64::from(generation) << 32) | index as u64;
         let interest = EventFlags::IN | EventFlags::OUT | EventFlags::RDHUP | EventFlags::ET;
         Ok(epoll::add(&self.epoll, fd, EventData::new_u64(token), interest)?)
     }
 
-    /// Waits for events, but only until `until`, in ns, or a little less. `now` is the present time
-    /// on the same clock. Appends the sockets to which something has happened.
+    /// Waits for events until the deadline `until`, in ns; may return earlier. `now` is the current
+    /// time on the same clock. Appends the ready sockets to `out`.
     pub(crate) fn wait(
         &mut self,
         until: u64,
@@ -86,7 +86,7 @@ impl Poll {
         Ok(())
     }
 
-    /// Sets the timer, unless it will wake the thread early enough already.
+    /// Sets the timer, unless it is already set to fire early enough.
     fn wake_at(&mut self, at: u64, now: u64) -> io::Result<()> {
         if self.set_to != 0 && self.set_to <= at {
             return Ok(());

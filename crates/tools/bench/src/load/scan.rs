@@ -1,11 +1,11 @@
 //! Finds the frames in the data from a socket, without copying their bodies.
 //!
-//! The data may come in any pieces. For each frame the scanner returns a [`Frame`] with its first
+//! The data may be split at any byte. For each frame the scanner returns a [`Frame`] with its first
 //! bytes, once the last byte has arrived. Invariant: nothing is allocated, whatever a length field
 //! claims.
 
-/// The bytes that are kept of a frame: the header of the reply, the header of a multi's first
-/// result, and its error.
+/// The size of the frame prefix that is kept: the reply header, the header of a multi's first
+/// result, and its error code.
 const HEAD_SIZE: usize = LENGTH_SIZE + 16 + 9 + 4;
 const LENGTH_SIZE: usize = 4;
 
@@ -26,13 +26,13 @@ impl Frame {
     }
 }
 
-/// The state of the scanner between two pieces of data.
+/// The state of the scanner between two chunks of data.
 #[derive(Clone, Debug)]
 pub struct Scanner {
     head: [u8; HEAD_SIZE],
-    /// How many bytes of the present frame are in `head`.
+    /// How many bytes of the current frame are in `head`.
     kept: usize,
-    /// How many bytes of the present frame have yet to come; 0 while its length is unknown.
+    /// How many bytes of the current frame are still to be received; 0 while its length is unknown.
     left: usize,
 }
 
@@ -47,7 +47,7 @@ impl Default for Scanner {
 }
 
 impl Scanner {
-    /// Takes bytes from the beginning of `input`, up to the end of a frame. Returns `None` when
+    /// Consumes bytes from the beginning of `input`, up to the end of a frame. Returns `None` when
     /// `input` is empty.
     ///
     /// # Errors
@@ -74,15 +74,15 @@ impl Scanner {
         Ok(self.skip(skipped))
     }
 
-    /// How many bytes of the present frame have yet to come that the scanner does not need; 0 while
-    /// its length is unknown.
+    /// How many of the remaining bytes of the current frame the scanner does not need; 0 while the
+    /// frame's length is unknown.
     #[must_use]
     pub fn rest(&self) -> usize {
         if self.kept == HEAD_SIZE { self.left } else { 0 }
     }
 
     /// Skips `count` bytes of the [`Scanner::rest`], which need not be read. Returns the frame if
-    /// they were its last ones.
+    /// this completes it.
     ///
     /// # Panics
     /// If fewer bytes are left.
@@ -98,7 +98,7 @@ impl Scanner {
         Some(frame)
     }
 
-    /// Moves bytes of `input` to the head until it has `wanted`.
+    /// Moves bytes from `input` to `head` until `head` has `wanted` bytes.
     #[inline]
     fn keep(&mut self, input: &mut &[u8], wanted: usize) {
         let n = (wanted - self.kept).min(input.len());
@@ -125,7 +125,8 @@ mod tests {
                 seen.push((frame.int(0), frame.int(12)));
             }
             assert!(part.is_empty());
-            // Half of what is skipped is not even shown.
+            // In about half of the cases, skip the unneeded bytes without passing them to the
+            // scanner.
             if let Some(frame) = pass_over(&mut scanner, &mut input) {
                 seen.push((frame.int(0), frame.int(12)));
             }

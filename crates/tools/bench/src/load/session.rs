@@ -1,9 +1,9 @@
-//! The other half of the worker: handles each frame by the state of its connection and the kind of
-//! load.
+//! The protocol half of the worker: handles each frame according to the connection's state and the
+//! workload.
 //!
-//! Here sessions open and close, watches are set and fire, and replies meet their requests. If a
-//! reply is not for the oldest request, the connection is closed and the error reported: such a
-//! server cannot be measured.
+//! This module opens and closes sessions, sets and triggers watches, and matches replies to
+//! requests. If a reply does not match the oldest request, the worker closes the connection and
+//! reports the error, because such a server cannot be measured.
 
 use crate::load::connection::{Manner, Pending, State, error_of};
 use crate::load::login::{Exchange, Next};
@@ -15,7 +15,7 @@ use anyhow::Result;
 use wire::{ErrorCode, xid};
 
 impl Worker<'_> {
-    /// Begins the parts of a load that do not begin with a reply.
+    /// Starts the load on all ready connections. After that, replies drive it.
     pub(crate) fn begin(&mut self) -> Result<()> {
         let now = self.now();
         for index in 0..self.connections.len() {
@@ -27,7 +27,7 @@ impl Worker<'_> {
         Ok(())
     }
 
-    /// Whether a load that ends by itself has ended.
+    /// Whether a finite workload has completed.
     pub(crate) fn is_done(&self) -> bool {
         self.load.kind == Kind::Storm && self.opening == 0 && self.to_open.is_empty()
     }
@@ -61,7 +61,7 @@ impl Worker<'_> {
         }
     }
 
-    /// Handles a whole frame.
+    /// Handles a complete frame.
     #[inline]
     pub(crate) fn frame(&mut self, index: usize, frame: &Frame, now: u64) {
         match self.connections[index].state {
@@ -90,7 +90,7 @@ impl Worker<'_> {
         }
     }
 
-    /// Bytes for the login of a connection.
+    /// Handles bytes received during SASL authentication.
     pub(crate) fn log_in(&mut self, index: usize, bytes: &[u8], now: u64) {
         let connection = &mut self.connections[index];
         let Some(exchange) = &mut connection.login else { return };
@@ -109,7 +109,7 @@ impl Worker<'_> {
         }
     }
 
-    /// The connection has all that requests need.
+    /// Marks a connection as ready, once it has a session and is authenticated.
     fn settle_in(&mut self, index: usize, now: u64) {
         let connection = &mut self.connections[index];
         connection.state = State::Ready;
@@ -133,8 +133,8 @@ impl Worker<'_> {
         }
     }
 
-    /// Begins the load on a connection that has its session, if that takes more than sending
-    /// requests.
+    /// Performs the workload-specific first step on a connection that has a session, for workloads
+    /// that do more than send requests.
     fn take_part(&mut self, index: usize, now: u64) {
         match self.load.kind {
             Kind::Watch if index != SETTER => {
@@ -192,7 +192,7 @@ impl Worker<'_> {
                 && self.is_watcher(index)
                 && !self.is_owed(index)
             {
-                // The reply was read at once, and not left for later.
+                // The reply was read immediately instead of being left in the socket.
                 self.set_armed(index);
             }
         }
@@ -201,7 +201,7 @@ impl Worker<'_> {
         }
     }
 
-    /// Whether the connection waits for events now.
+    /// Whether the connection is currently waiting for watch events.
     pub(crate) fn is_watcher(&self, index: usize) -> bool {
         self.load.kind == Kind::Watch
             && index != SETTER
@@ -209,7 +209,7 @@ impl Worker<'_> {
             && self.connections[index].state == State::Ready
     }
 
-    /// Whether the node was written, and this watcher has not got the event yet.
+    /// Whether the node was written, and this watcher has not received the event yet.
     fn is_owed(&self, index: usize) -> bool {
         self.connections[index].heard < self.fired
     }
@@ -218,14 +218,14 @@ impl Worker<'_> {
         self.connections[index].armed > self.fired
     }
 
-    /// Something arrived for a watcher: the reply to its request for a watch, or the event after
-    /// it.
+    /// Handles a readable watcher socket, which holds the reply to the watch request or the event
+    /// that follows it.
     ///
-    /// The reply only says that the watch is set, so it stays unread until the event comes. Before
-    /// an event is read, the next watch is requested. That request also acknowledges the event,
-    /// while after a read the kernel would send an acknowledgement of its own. If an event is due,
-    /// everything is read at once: it may have arrived together with the reply, and epoll would not
-    /// report it again.
+    /// The reply only confirms that the watch is set, so it stays unread until the event arrives.
+    /// The worker requests the next watch before it reads an event. That request carries the TCP
+    /// ACK for the event, whereas after a read the kernel would send a separate ACK. If an event is
+    /// due, the worker reads everything immediately: the event may have arrived together with the
+    /// reply, and epoll would not report it again.
     pub(crate) fn hear(&mut self, index: usize) {
         if self.is_owed(index) {
             let now = self.now();
@@ -238,7 +238,7 @@ impl Worker<'_> {
         }
     }
 
-    /// Reads the replies that were left unread, and counts an error among them.
+    /// Reads the replies that were left unread, and counts any errors among them.
     pub(crate) fn read_answers(&mut self) {
         if self.load.kind != Kind::Watch {
             return;
@@ -251,7 +251,7 @@ impl Worker<'_> {
         }
     }
 
-    /// Counts an event.
+    /// Records a watch event.
     fn event(&mut self, index: usize, now: u64) {
         if self.phase == Phase::Running {
             self.tally.slots[0].record(now.saturating_sub(self.fired_at));
@@ -260,8 +260,8 @@ impl Worker<'_> {
         }
     }
 
-    /// A request failed. A failed write of the watched node causes no events, and a failed watch is
-    /// requested again.
+    /// Handles a failed request. A failed write to the watched node causes no events, and a failed
+    /// watch request is retried.
     fn refused(&mut self, index: usize, now: u64) {
         if self.load.kind == Kind::Watch && index == SETTER {
             self.keep_watches();
@@ -274,7 +274,7 @@ impl Worker<'_> {
         }
     }
 
-    /// The last write failed, so the watches for it remain for the next one.
+    /// Carries the watches over to the next write, after a write has failed.
     fn keep_watches(&mut self) {
         let next = self.fired + 1;
         for connection in &mut self.connections[SETTER + 1..] {
@@ -338,7 +338,8 @@ impl Worker<'_> {
         self.flush(SETTER, now);
     }
 
-    /// Asks for the end of a session. Where that is counted, the latency begins at `since`.
+    /// Sends the request to close the session. If the workload counts it, its latency is measured
+    /// from `since`.
     fn say_goodbye(&mut self, index: usize, since: u64) {
         let now = self.now();
         let connection = &mut self.connections[index];
@@ -350,7 +351,7 @@ impl Worker<'_> {
         self.flush(index, now);
     }
 
-    /// The session has ended, or the server has closed the connection.
+    /// Handles the end of a session, or the server closing the connection.
     pub(crate) fn hang_up(&mut self, index: usize) {
         let connection = &mut self.connections[index];
         if connection.state != State::Closing || !connection.pending.is_empty() {
@@ -365,7 +366,7 @@ impl Worker<'_> {
         }
     }
 
-    /// The connection is lost with all its requests.
+    /// Handles a lost connection, and fails all its requests in flight.
     pub(crate) fn lose(&mut self, index: usize, why: &str) {
         self.disarm(index);
         let connection = &mut self.connections[index];
@@ -414,8 +415,8 @@ impl Worker<'_> {
 
 /// The connection that writes the node which the others watch.
 const SETTER: usize = 0;
-/// How long to wait before a lost connection is opened again, in ns. A server that is down gets no
-/// flood of attempts.
+/// The delay before a lost connection is reopened, in ns, so that a server that is down is not
+/// flooded with attempts.
 const REOPEN_DELAY: u64 = 100_000_000;
-/// How long it may take to close all sessions, in ns. The server expires the others.
+/// The time limit for closing all sessions, in ns. The server expires any that remain.
 const CLOSE_TIME_MAX: u64 = 10_000_000_000;

@@ -1,4 +1,5 @@
-//! The counts of a worker in one interval, and the messages that it sends to the measurement.
+//! The counters of a worker for one interval, and the messages that the worker sends to the
+//! measuring thread.
 
 use crate::histogram::Histogram;
 use std::collections::BTreeMap;
@@ -41,7 +42,7 @@ impl Tally {
     }
 }
 
-/// When counting begins and ends, in ns on the shared clock.
+/// When the measurement starts and ends, in ns on the shared clock.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Timing {
     pub(crate) from: u64,
@@ -55,10 +56,10 @@ pub(crate) struct Timing {
 pub(crate) enum News {
     /// All sessions of the worker are open.
     Ready,
-    /// An interval is over. Its number is `None` for the warm-up.
+    /// An interval has ended. Its number is `None` for the warm-up.
     Interval { number: Option<usize>, tally: Tally },
-    /// The load ended at that time. The sessions are still open.
+    /// The load ended at time `at`. The sessions are still open.
     Ended { at: u64, last_error: Option<String> },
-    /// The worker cannot go on.
+    /// The worker stopped with an error.
     Failed(anyhow::Error),
 }

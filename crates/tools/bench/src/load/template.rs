@@ -1,8 +1,9 @@
-//! Requests that are encoded only once. To send one, its bytes are copied, and an xid and some
-//! digits are written into them.
+//! Requests that are encoded only once. Sending one copies its bytes and patches in an xid and some
+//! digits.
 //!
-//! A run of `#` in a path is a hole. It takes a number with leading zeros, with as many digits as
-//! the hole is wide. Invariant: the result is what `wire` encodes for the path with those digits.
+//! A run of `#` in a path is a placeholder, called a hole. It is filled with a number, zero-padded
+//! to the width of the hole.
+//! Invariant: the result equals what `wire` encodes for the path with those digits.
 
 use jute::Encode;
 use wire::{Acls, CreateRequest, MULTI_END, MultiHeader, OpCode, PathWatchRequest};
@@ -17,8 +18,8 @@ pub struct Template {
 }
 
 impl Template {
-    /// Finds the holes at each place where the body has `path`. Elsewhere a `#` is part of a
-    /// number.
+    /// Builds the frame, and finds the holes in each occurrence of `path` in the body. Any other
+    /// `#` byte is part of an encoded integer.
     fn new(op: OpCode, body: &[u8], path: &str) -> Template {
         let mut frame = vec![0; 4];
         RequestHeader { xid: 0, op: op.number() }.encode(&mut frame);
@@ -33,7 +34,7 @@ impl Template {
         Template { frame, holes }
     }
 
-    /// `getData`, with a watch or without.
+    /// `getData`, with or without a watch.
     #[must_use]
     pub fn get(path: &str, watch: bool) -> Template {
         Template::new(OpCode::GetData, &bytes(&PathWatchRequest { path: path.into(), watch }), path)
@@ -56,14 +57,14 @@ impl Template {
         Template::new(OpCode::GetChildren, &bytes(&request), path)
     }
 
-    /// `setData` of any version.
+    /// `setData` without a version check.
     #[must_use]
     pub fn set(path: &str, data: &[u8]) -> Template {
         let request = SetDataRequest { path: path.into(), data: Some(data), version: -1 };
         Template::new(OpCode::SetData, &bytes(&request), path)
     }
 
-    /// `create` with the open access list. `flags` are those of the protocol.
+    /// `create` with the open ACL. `flags` are the create flags of the wire protocol.
     #[must_use]
     pub fn create(path: &str, data: &[u8], flags: i32) -> Template {
         let request = CreateRequest {
@@ -86,7 +87,8 @@ impl Template {
         Template::new(OpCode::Sync, &body, path)
     }
 
-    /// A multi of `count` `setData` of any version; each path has its own holes.
+    /// A multi of `count` `setData` operations without a version check; each path has its own
+    /// holes.
     #[must_use]
     pub fn multi_set(path: &str, data: &[u8], count: usize) -> Template {
         let mut body = Vec::new();
@@ -98,7 +100,7 @@ impl Template {
         Template::new(OpCode::Multi, &body, path)
     }
 
-    /// `ping`, which is sent with the xid of pings.
+    /// `ping`, which is sent with the reserved ping xid.
     #[must_use]
     pub fn ping() -> Template {
         let mut template = Template::new(OpCode::Ping, &[], "");
@@ -106,7 +108,7 @@ impl Template {
         template
     }
 
-    /// The end of a session.
+    /// `closeSession`.
     #[must_use]
     pub fn close() -> Template {
         Template::new(OpCode::CloseSession, &[], "")
@@ -142,8 +144,8 @@ fn bytes(record: &impl Encode) -> Vec<u8> {
     out
 }
 
-/// The data of a node. It has letters only, so that no byte looks like a hole. They vary, so that
-/// nothing can compress them away.
+/// Generates node data. It contains only letters, so that no byte looks like a hole, and they are
+/// random, so that compression cannot eliminate the data.
 #[must_use]
 pub fn value(size: usize) -> Vec<u8> {
     let mut rng = base::Rng::new(size as u64);
@@ -177,7 +179,8 @@ mod tests {
         assert_eq!(sent, expected);
     }
 
-    /// A template with holes, filled, is the template without holes of the whole path.
+    /// Filling the holes of a template gives the same bytes as a template built from the complete
+    /// path.
     #[test]
     fn every_template_equals_its_plain_form() {
         let data = value(10);

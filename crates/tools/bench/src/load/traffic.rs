@@ -1,4 +1,4 @@
-//! Makes the requests that a workload's connections send.
+//! Builds the requests that a workload's connections send.
 //!
 //! Under the root of a run, `k########` are the keys, `d######/n##########` the nodes that
 //! connection d creates, and `dlist/n########` the children to list.
@@ -11,7 +11,7 @@ use wire::xid;
 /// The part of a connection's state on which its next request depends.
 #[derive(Clone, Debug)]
 pub(crate) struct Lane {
-    /// The connection's number, over all threads.
+    /// The connection's number, unique across all threads.
     pub(crate) number: u64,
     /// How many nodes the connection has created.
     pub(crate) created: u64,
@@ -19,7 +19,7 @@ pub(crate) struct Lane {
     pub(crate) cursor: u64,
 }
 
-/// Makes requests.
+/// Builds the requests of a workload.
 #[derive(Debug)]
 pub(crate) struct Traffic {
     kind: Kind,

@@ -1,12 +1,12 @@
-//! A thread of the load: many connections on one epoll, from opening their sessions to closing
-//! them.
+//! A load generator thread: drives many connections on one epoll, from opening their sessions to
+//! closing them.
 //!
-//! When a socket is ready, the thread reads everything that has arrived, counts the replies with
-//! one reading of the clock, and sends all new requests that the window allows at once. It
-//! allocates nothing for a request, and of a long reply it copies only the beginning.
+//! When a socket is ready, the thread reads all available data, timestamps the replies with a
+//! single clock reading, and sends all new requests that the window allows in one batch. It does
+//! not allocate per request, and copies only the start of a long reply.
 //!
-//! Invariant: each request is counted once: in a slot, under an error code, or as lost with its
-//! connection.
+//! Invariant: each request is counted exactly once: in a slot, under an error code, or as lost with
+//! its connection.
 
 use crate::load::connection::{Connection, Pending, State};
 use crate::load::pace::Schedule;
@@ -24,20 +24,20 @@ use std::{io, mem};
 /// The phase of the worker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Phase {
-    /// Sessions are opening, for a load that needs all of them.
+    /// Sessions are opening, for a workload that needs all of them before it starts.
     Opening,
     /// Requests are sent and counted.
     Running,
-    /// The last replies are awaited.
+    /// The worker waits for the last replies.
     Draining,
-    /// Sessions are closed.
+    /// Sessions are being closed.
     Closing,
 }
 
 pub(crate) struct Worker<'a> {
     pub(crate) load: &'a Load,
     pub(crate) target: &'a Target,
-    /// The zero of all times.
+    /// The instant from which all times are measured.
     pub(crate) origin: Instant,
     pub(crate) connections: Vec<Connection>,
     pub(crate) traffic: Traffic,
@@ -47,10 +47,10 @@ pub(crate) struct Worker<'a> {
     pub(crate) to_open: VecDeque<(u64, usize)>,
     /// How many connections are opening and have no session yet.
     pub(crate) opening: usize,
-    /// The schedule of an open loop; `None` for a closed one.
+    /// The schedule of an open-loop load; `None` for a closed loop.
     pub(crate) schedule: Option<Schedule>,
-    /// Under `watch`: how many watches are set for the next write of the watched node, how often it
-    /// was written, and when it was written last.
+    /// For `watch`: the number of watches set for the next write to the watched node, the number of
+    /// writes so far, and the time of the last write.
     pub(crate) armed: usize,
     pub(crate) fired: u64,
     pub(crate) fired_at: u64,
@@ -61,12 +61,13 @@ pub(crate) struct Worker<'a> {
     /// How many bytes are read from a socket at a time.
     read_size: usize,
     next_look: u64,
-    /// The connection at which the open loop begins to look for room.
+    /// The connection at which an open-loop load starts its round-robin search for a free window
+    /// slot.
     turn: usize,
 }
 
 impl<'a> Worker<'a> {
-    /// A worker with the connections of these numbers.
+    /// Creates a worker with one connection for each of `numbers`.
     pub(crate) fn new(
         load: &'a Load,
         target: &'a Target,
@@ -100,10 +101,10 @@ impl<'a> Worker<'a> {
         })
     }
 
-    /// Runs the load from beginning to end. A failure is sent as a message, too.
+    /// Runs the load from start to finish. A failure is also reported as a message.
     pub(crate) fn run(mut self, tell: &Sender<News>, timing: &Receiver<Timing>) {
         if let Err(error) = self.live(tell, timing) {
-            // The receiver is gone if the measurement was given up.
+            // The receiver has been dropped if the measurement was aborted.
             let _ = tell.send(News::Failed(error));
         }
     }
@@ -180,8 +181,8 @@ impl<'a> Worker<'a> {
             && let Some(schedule) = &self.schedule
         {
             let due = schedule.next_due();
-            // If the schedule is behind, it waits for room on a connection, and an event of a
-            // socket will bring that.
+            // An overdue request is waiting for a free window slot, and only a socket event can
+            // free one.
             if due > now {
                 wake = wake.min(due);
             }
@@ -202,11 +203,11 @@ impl<'a> Worker<'a> {
         Ok(())
     }
 
-    /// Whether there is one connection with one request at a time. It can then wait in its reads,
-    /// which costs less than epoll.
+    /// Whether the worker has a single connection with one request in flight. It can then use
+    /// blocking reads, which cost less than epoll.
     pub(crate) fn is_alone(&self) -> bool {
         let Load { kind, window, rate, .. } = self.load;
-        // TLS reads until nothing is left, and must not wait for that.
+        // A TLS read drains the socket, so it must not block.
         self.target.access.tls.is_none()
             && self.connections.len() == 1
             && kind.is_steady()
@@ -232,7 +233,7 @@ impl<'a> Worker<'a> {
         }
     }
 
-    /// Reads everything that has arrived. Of a long reply it reads only the beginning.
+    /// Reads all available data. Only the start of a long reply is copied.
     pub(crate) fn read(&mut self, index: usize) {
         let mut buffer = mem::take(&mut self.buffer);
         loop {
@@ -255,7 +256,7 @@ impl<'a> Worker<'a> {
                     } else {
                         self.take(index, &buffer[..n], now);
                     }
-                    // A short read has emptied the socket. epoll reports what comes after it.
+                    // A short read has drained the socket. epoll reports any later data.
                     if n < asked || self.connections[index].state == State::Closed {
                         break;
                     }
@@ -286,7 +287,7 @@ impl<'a> Worker<'a> {
         self.refill(index, now);
     }
 
-    /// Bytes of the present frame arrived that nobody needs.
+    /// Accounts for `count` discarded bytes of the current frame.
     fn pass_over(&mut self, index: usize, count: usize, now: u64) {
         if let Some(frame) = self.connections[index].scanner.skip(count) {
             self.frame(index, &frame, now);
@@ -294,7 +295,8 @@ impl<'a> Worker<'a> {
         }
     }
 
-    /// Sends the requests that the window allows. In an open loop it makes no new ones.
+    /// Sends as many requests as the window allows. With an open-loop load it creates no new
+    /// requests.
     pub(crate) fn refill(&mut self, index: usize, now: u64) {
         let connection = &self.connections[index];
         if self.phase == Phase::Running
@@ -311,7 +313,7 @@ impl<'a> Worker<'a> {
         }
     }
 
-    /// Makes the next request of a connection. Its latency counts from `since`.
+    /// Queues the next request of a connection. Its latency is measured from `since`.
     fn request(&mut self, index: usize, since: u64) {
         let connection = &mut self.connections[index];
         let next = connection.next_xid();
@@ -319,7 +321,7 @@ impl<'a> Worker<'a> {
         connection.pending.push_back(Pending { since, xid, slot });
     }
 
-    /// Makes and sends the requests that are due, on the connections with room in turn.
+    /// Sends the requests that are due, round-robin over the connections whose window is not full.
     fn keep_pace(&mut self) {
         if self.phase != Phase::Running {
             return;
@@ -358,8 +360,7 @@ impl<'a> Worker<'a> {
         }
     }
 
-    /// Sends pings for quiet sessions, and closes connections that have waited too long for a
-    /// reply.
+    /// Sends pings on idle sessions, and closes connections that have waited too long for a reply.
     fn look(&mut self) {
         self.read_answers();
         let now = self.now();
@@ -396,16 +397,17 @@ impl<'a> Worker<'a> {
     }
 }
 
-/// How many bytes are read from a socket at a time. The buffer stays in the cache of a core.
+/// How many bytes are read from a socket at a time. A buffer of this size stays in the CPU cache.
 const READ_SIZE: usize = 64 * 1024;
-/// The same where most of a reply is dropped: enough for the part that is needed.
+/// The read size when most of a reply is discarded: enough for the part that is needed.
 const READ_SIZE_OF_LONG: usize = 512;
-/// How many bytes are dropped at a time. Only the part of the buffer for reads is ever written.
+/// How many bytes are discarded at a time. Only the part of the buffer used for reads is ever
+/// written.
 const BUFFER_SIZE: usize = 1024 * 1024;
-/// Fewer bytes than this are not dropped, but read together with what follows.
+/// A remainder smaller than this is not discarded, but read together with the following data.
 const DISCARD_MIN: usize = 4 * 1024;
 const NS_PER_MS: u64 = 1_000_000;
-/// How long the sessions of a load may take to open.
+/// The time limit for opening all sessions.
 const OPEN_TIME_MAX: u64 = 120_000 * NS_PER_MS;
-/// How long the last replies may take.
+/// The time limit for the last replies.
 const DRAIN_TIME_MAX: u64 = 5_000 * NS_PER_MS;

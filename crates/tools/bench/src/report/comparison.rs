@@ -1,46 +1,46 @@
-//! Compares two servers that were measured in turn (A B A B), by ratios and their spread.
+//! Compares two servers that were measured alternately (A B A B), as ratios with their spread.
 
 use crate::report::outcome::Outcome;
 use crate::report::text::{count, duration};
 use serde::Serialize;
 use std::fmt::Write;
 
-/// One workload on two servers.
+/// The results of one workload on two servers.
 #[derive(Clone, Debug, Serialize)]
 pub struct Comparison {
     /// The workload's name.
     pub workload: String,
-    /// Throughput of A over B's.
+    /// The ratio A/B of throughput.
     pub throughput: Ratio,
-    /// Median latency of A over B's.
+    /// The ratio A/B of median latency.
     pub p50: Ratio,
-    /// 99th percentile of A over B's.
+    /// The ratio A/B of 99th percentile latency.
     pub p99: Ratio,
-    /// 99.9th percentile of A over B's.
+    /// The ratio A/B of 99.9th percentile latency.
     pub p999: Ratio,
-    /// Server CPU per operation of A over B's; `None` unless both gave pids.
+    /// The ratio A/B of server CPU time per operation; `None` unless pids were given for both.
     pub server_cpu: Option<Ratio>,
-    /// Resident memory of A over B's; `None` unless both gave pids.
+    /// The ratio A/B of resident memory; `None` unless pids were given for both.
     pub resident: Option<Ratio>,
-    /// The rounds on A.
+    /// The results of each round on A.
     pub a: Vec<Outcome>,
-    /// The rounds on B.
+    /// The results of each round on B.
     pub b: Vec<Outcome>,
 }
 
-/// The quotient of two servers' values over several rounds.
+/// The ratio of two servers' values over several rounds.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub struct Ratio {
-    /// The quotient of the means.
+    /// The ratio of the means.
     pub mean: f64,
-    /// The smallest quotient of a single round.
+    /// The smallest ratio in a single round.
     pub min: f64,
-    /// The largest quotient of a single round.
+    /// The largest ratio in a single round.
     pub max: f64,
 }
 
 impl Ratio {
-    /// The quotients of `a` over `b`, round by round.
+    /// Computes the ratios of `a` to `b`, round by round.
     #[must_use]
     pub fn of(a: &[f64], b: &[f64]) -> Ratio {
         let rounds = a.iter().zip(b).map(|(a, b)| a / b);
@@ -53,10 +53,10 @@ impl Ratio {
 }
 
 impl Comparison {
-    /// Compares the same number of rounds.
+    /// Compares the rounds of two servers.
     ///
     /// # Panics
-    /// If the numbers differ.
+    /// If the numbers of rounds differ.
     #[must_use]
     pub fn of(workload: &str, a: Vec<Outcome>, b: Vec<Outcome>) -> Comparison {
         assert_eq!(a.len(), b.len(), "rounds come in pairs");
@@ -81,7 +81,7 @@ impl Comparison {
     }
 }
 
-/// The results of one server, with a row for each workload.
+/// Formats the results of one server, with a row for each workload.
 #[must_use]
 pub fn table(rows: &[(String, Vec<Outcome>)]) -> String {
     let head =
@@ -113,7 +113,7 @@ fn cells(name: &str, outcomes: &[Outcome]) -> Vec<String> {
     ]
 }
 
-/// The ratios A/B, each with its spread over the rounds.
+/// Formats the ratios A/B, each with its spread over the rounds.
 #[must_use]
 pub fn ratios(comparisons: &[Comparison]) -> String {
     let head = [
@@ -151,7 +151,7 @@ fn spread(ratio: Option<Ratio>) -> String {
     ratio.map_or("-".to_owned(), |r| format!("{:.2} ({:.2}..{:.2})", r.mean, r.min, r.max))
 }
 
-/// Aligns the columns: the first one to the left, the others to the right.
+/// Left-aligns the first column, and right-aligns the others.
 fn aligned(rows: Vec<Vec<String>>) -> String {
     let columns = rows.first().map_or(0, Vec::len);
     let width = |column: usize| rows.iter().map(|row| row[column].len()).max().unwrap_or(0);

@@ -18,7 +18,7 @@ pub struct Outcome {
     pub target: String,
     /// The settings of the load.
     pub load: Settings,
-    /// How long counting lasted.
+    /// The duration of the measurement, excluding the warm-up.
     pub seconds: f64,
     /// The number of successful operations.
     pub operations: u64,
@@ -26,22 +26,22 @@ pub struct Outcome {
     pub operations_per_s: f64,
     /// The number of failed requests, by error.
     pub errors: BTreeMap<String, u64>,
-    /// How many connections were lost, and opened again.
+    /// How many connections were lost and reopened.
     pub connections_lost: u64,
-    /// Why the last of them was lost.
+    /// Why the most recently lost connection failed.
     pub last_error: Option<String>,
     /// The latencies of each kind of request.
     pub latency: Vec<Latency>,
     /// CPU time of the load generator.
     pub client_cpu_s: f64,
-    /// The same per million operations.
+    /// CPU time of the load generator per million operations.
     pub client_cpu_s_per_million: f64,
     /// CPU time of all given server processes, per million operations; `None` without pids.
     pub server_cpu_s_per_million: Option<f64>,
-    /// The cost of each server process.
+    /// The resource usage of each server process.
     pub servers: Vec<Cost>,
-    /// How much the servers' resident memory grew for each session, in bytes; `None` without pids,
-    /// or if the load does more than hold sessions.
+    /// The growth of the servers' resident memory per session, in bytes; `None` without pids, or if
+    /// the workload does more than hold sessions.
     pub resident_bytes_per_session: Option<f64>,
     /// The results of each interval.
     pub series: Vec<Point>,
@@ -54,17 +54,17 @@ pub struct Settings {
     pub kind: Kind,
     /// The number of connections.
     pub connections: usize,
-    /// The most requests that a connection has without a reply.
+    /// The maximum number of requests in flight per connection.
     pub window: usize,
-    /// The requests per second of an open loop; `None` for a closed one.
+    /// The requests per second of an open-loop load; `None` for a closed loop.
     pub rate: Option<f64>,
     /// Bytes of data per node.
     pub value_size: usize,
-    /// The number of nodes that requests choose from.
+    /// The number of nodes that requests are spread over.
     pub keys: u64,
-    /// How requests choose among the nodes.
+    /// How requests are distributed over the nodes.
     pub distribution: Distribution,
-    /// Reads among 100 requests of `mixed`.
+    /// The percentage of reads in `mixed`.
     pub read_percent: u64,
     /// Nodes in one `multi`.
     pub multi_size: usize,
@@ -72,7 +72,7 @@ pub struct Settings {
     pub children: u64,
     /// Threads of the load generator.
     pub threads: usize,
-    /// Seconds before counting began.
+    /// Seconds of warm-up before the measurement.
     pub warm_up_s: f64,
 }
 
@@ -85,53 +85,53 @@ pub struct Latency {
     pub count: u64,
     /// The mean latency.
     pub mean_us: f64,
-    /// Half of the requests took no longer.
+    /// The median latency.
     pub p50_us: f64,
-    /// 90 % of the requests took no longer.
+    /// The 90th percentile.
     pub p90_us: f64,
-    /// 99 % of the requests took no longer.
+    /// The 99th percentile.
     pub p99_us: f64,
-    /// 99.9 % of the requests took no longer.
+    /// The 99.9th percentile.
     pub p999_us: f64,
-    /// 99.99 % of the requests took no longer.
+    /// The 99.99th percentile.
     pub p9999_us: f64,
-    /// The longest latency.
+    /// The maximum latency.
     pub max_us: f64,
 }
 
-/// The cost of a server process.
+/// The resource usage of a server process.
 #[derive(Clone, Debug, Serialize)]
 pub struct Cost {
     /// The process id.
     pub pid: u32,
-    /// The CPU time, user and system, while operations were counted.
+    /// The CPU time, user and system, during the measurement.
     pub cpu_s: f64,
     /// Resident memory at the end.
     pub resident_bytes: u64,
-    /// The most resident memory that the process ever had.
+    /// The peak resident memory over the lifetime of the process.
     pub resident_peak_bytes: u64,
 }
 
 /// The results of one interval.
 #[derive(Clone, Debug, Serialize)]
 pub struct Point {
-    /// The end of the interval, in seconds after counting began.
+    /// The end of the interval, in seconds since the end of the warm-up.
     pub at_s: f64,
     /// Successful operations per second.
     pub operations_per_s: f64,
     /// The median latency.
     pub p50_us: f64,
-    /// 99 % of the requests took no longer.
+    /// The 99th percentile of latency.
     pub p99_us: f64,
-    /// The longest latency.
+    /// The maximum latency.
     pub max_us: f64,
     /// The number of failed requests.
     pub errors: u64,
 }
 
 impl Outcome {
-    /// Sums up a measurement. `costs` are the CPU time of the client and the costs of the servers;
-    /// `course` has the intervals and the last error.
+    /// Summarizes a measurement. `costs` holds the client's CPU time and the servers' resource
+    /// usage; `course` holds the intervals and the last error.
     pub(crate) fn new(
         name: &str,
         load: &Load,

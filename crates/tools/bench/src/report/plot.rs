@@ -1,11 +1,11 @@
-//! Plots throughput and latency over time, as SVG. For an HTML file the SVG gets a page around it.
+//! Plots throughput and latency over time, as SVG. For an HTML file the SVG is wrapped in a page.
 
 use crate::report::outcome::{Outcome, Point};
 use crate::report::text::{count, duration};
 use std::fmt::Write;
 use std::path::Path;
 
-/// The content for a file with this name: HTML if the name says so, or else SVG.
+/// Renders the content for `path`: HTML if its extension is `html`, otherwise SVG.
 #[must_use]
 pub fn document(path: &Path, outcomes: &[Outcome]) -> String {
     let svg = svg(outcomes);
@@ -71,7 +71,7 @@ fn latency(out: &mut String, top: f64, outcome: &Outcome) {
     }
 }
 
-/// A coordinate system. Heights go from 0 to 1.
+/// The coordinate system of one chart. Heights range from 0 to 1.
 struct Panel {
     left: f64,
     top: f64,

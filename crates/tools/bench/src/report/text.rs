@@ -65,7 +65,7 @@ fn line(text: &mut String, words: &str) {
     writeln!(text, "  {}", words.trim_end()).expect("a string takes everything");
 }
 
-/// A number with its thousands separated. Below 100 it has one decimal.
+/// Formats a number with thousands separators. A fractional number below 100 gets one decimal.
 #[must_use]
 pub fn count(number: f64) -> String {
     if number < 100.0 && number.fract() != 0.0 {
@@ -82,7 +82,7 @@ pub fn count(number: f64) -> String {
     text
 }
 
-/// A duration in us, written with three digits and a fitting unit.
+/// Formats a duration given in us, with three digits and a suitable unit.
 #[must_use]
 pub fn duration(us: f64) -> String {
     let (value, unit) = match us {
@@ -98,7 +98,7 @@ pub fn duration(us: f64) -> String {
     format!("{value:.decimals$} {unit}")
 }
 
-/// A size in bytes, written in MiB.
+/// Formats a size given in bytes as MiB.
 #[must_use]
 pub fn bytes(bytes: u64) -> String {
     format!("{:.1} MiB", bytes as f64 / f64::from(1 << 20))

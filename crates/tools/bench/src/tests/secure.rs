@@ -1,4 +1,4 @@
-//! Loads over TLS and with logins: our server, behind a front that speaks TLS for it.
+//! Loads with TLS and SASL authentication, against Quorate behind a TLS-terminating proxy.
 
 use super::{SHORT, measure, run_every_kind};
 use crate::Access;
@@ -12,7 +12,7 @@ use std::thread;
 use tls::{ClientAuth, Options, Server, Store};
 use tokio::net::{TcpListener, TcpStream};
 
-/// Writes an authority's certificate, and one that it has signed for this host.
+/// Writes a CA certificate, and a certificate for this host signed by that CA.
 fn write_certificates(dir: &Path) {
     let mut params = CertificateParams::new([]).unwrap();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
@@ -24,7 +24,7 @@ fn write_certificates(dir: &Path) {
     fs::write(dir.join("server.pem"), key.serialize_pem() + &certificate.pem()).unwrap();
 }
 
-/// Speaks TLS on a port of its own, and plain text to the server.
+/// Starts a proxy that accepts TLS on its own port, and forwards plaintext to the server.
 fn front(dir: &Path, server: SocketAddr) -> SocketAddr {
     let key_store = Some(Store::at(dir.join("server.pem")));
     let options = Options { key_store, client_auth: ClientAuth::None, ..Options::default() };
@@ -41,7 +41,7 @@ fn front(dir: &Path, server: SocketAddr) -> SocketAddr {
                 tokio::spawn(async move {
                     let Ok(mut client) = tls.accept(client, from.ip()).await else { return };
                     let mut server = TcpStream::connect(server).await.unwrap();
-                    // Either side may end it at any time.
+                    // Either side may close the connection at any time.
                     let _ = tokio::io::copy_bidirectional(&mut client, &mut server).await;
                 });
             }

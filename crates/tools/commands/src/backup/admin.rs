@@ -1,7 +1,8 @@
-//! A snapshot of a running server, by the command `snapshot` of its admin server.
+//! Fetches a snapshot from a running server with the `snapshot` command of its admin server.
 //!
-//! Servers have it since ZooKeeper 3.9. The server writes the snapshot while it serves, so changes
-//! of that time may be in it in part; then another one is asked for.
+//! The command exists since ZooKeeper 3.9. The server keeps serving while it writes the snapshot,
+//! so the snapshot may be fuzzy: it may contain only some of the concurrent changes. In that case
+//! another snapshot is requested.
 
 use crate::backup::progress::Progress;
 use crate::backup::snapshot::{State, load};
@@ -15,19 +16,22 @@ use std::time::Duration;
 use web::http::{Request, StatusCode};
 use web::{Client, Received};
 
-/// How many snapshots are asked for until one holds the state after one transaction.
+/// The maximum number of attempts to get a snapshot that holds the exact state after one
+/// transaction.
 const TRIES: u32 = 5;
-/// The pause before the next: servers allow one in 0.3 s.
+/// The pause between attempts: servers allow one snapshot every 0.3 s.
 const PAUSE: Duration = Duration::from_millis(500);
 /// How long a server may take to write its snapshot.
 const SNAPSHOT_TIME_MAX: Duration = Duration::from_secs(3600);
-/// The proof of identity if none is given: the address, which is enough if the root is open.
+/// The authentication scheme if no identity is given: the client's IP address, which is sufficient
+/// if the root has an open ACL.
 const IDENTITY_DEFAULT: &str = "ip";
 
-/// Takes snapshots until one is exact, or gives the last one. `dir` holds the file meanwhile.
+/// Requests snapshots until one is exact, or else returns the last one. The temporary file is
+/// stored in `dir`.
 ///
 /// # Errors
-/// Why there is none, and what to do.
+/// If no snapshot could be fetched. The message says why, and what to do.
 pub(crate) fn read(client: &Client, identity: Option<&str>, dir: &Path) -> Result<State> {
     let file = dir.join("received");
     let mut taken = None;
@@ -52,7 +56,8 @@ pub(crate) fn read(client: &Client, identity: Option<&str>, dir: &Path) -> Resul
     taken.ok_or_else(|| anyhow!("others take snapshots all the time: try again later"))
 }
 
-/// Writes the body to a file, and returns the last transaction before the snapshot.
+/// Writes the response body to a file, and returns the zxid of the last transaction before the
+/// snapshot.
 fn receive(response: Received, path: &Path) -> Result<Option<Zxid>> {
     let status = response.status;
     let header = |name: &str| response.headers.get(name)?.to_str().ok().map(str::to_owned);
@@ -82,7 +87,7 @@ fn receive(response: Received, path: &Path) -> Result<Option<Zxid>> {
     Ok(begun)
 }
 
-/// What the answer of an admin server means that sends no snapshot.
+/// Explains a response of the admin server that contains no snapshot.
 fn refusal(status: StatusCode, body: &str) -> String {
     let said = serde_json::from_str::<serde_json::Value>(body).ok();
     let said = said.as_ref().and_then(|json| json.get("error")?.as_str()).unwrap_or_default();

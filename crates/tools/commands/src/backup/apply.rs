@@ -1,9 +1,8 @@
-//! Carries out a plan: many changes in one request, several requests on their way at a time.
+//! Executes a restore plan, with many changes per request and several requests in flight.
 //!
-//! A request is done as a whole or not at all. Everything names the version that was compared, so a
-//! node that somebody else changes meanwhile is never overwritten unseen. When something is in the
-//! way, or a connection is lost, the subtrees are compared again, as they are after an
-//! interruption.
+//! Each request is atomic. Every change is conditional on the version that was compared, so a node
+//! that another client modifies concurrently is never silently overwritten. After a conflict or a
+//! connection loss the subtrees are compared again, just as they are after an interrupted restore.
 
 use crate::backup::progress::Progress;
 use crate::connect::about;
@@ -14,18 +13,19 @@ use std::time::Duration;
 use tree::reconcile::{Step, batch_len};
 use wire::OwnerKind;
 
-/// How many changes one request has at most, and how many bytes: servers accept 1 MiB by default.
+/// The maximum number of changes and of bytes in one request. Servers accept 1 MiB by default.
 const BATCH_STEPS_MAX: usize = 1000;
 const BATCH_SIZE_MAX: usize = 512 << 10;
-/// How many requests are on their way at a time.
+/// The maximum number of requests in flight.
 const WINDOW: usize = 8;
 
-/// How a plan ended.
+/// The result of executing a plan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Outcome {
-    /// Everything was done.
+    /// All steps were applied.
     Done,
-    /// Something has changed meanwhile, or the outcome of a request is unknown: compare again.
+    /// The tree changed concurrently, or the outcome of a request is unknown: the caller must
+    /// compare again.
     Again,
 }
 
@@ -34,10 +34,10 @@ enum Sent<'a> {
     List(&'a Step, Call<Stat>),
 }
 
-/// Does all steps, in their order.
+/// Applies all steps in order.
 ///
 /// # Errors
-/// What the servers refuse, with the node.
+/// If the servers reject a step. The error names the node.
 pub(crate) async fn apply(client: &Client, steps: &[Step], progress: &Progress) -> Result<Outcome> {
     let (mut sent, mut rest) = (VecDeque::new(), steps);
     loop {
@@ -63,7 +63,7 @@ pub(crate) async fn apply(client: &Client, steps: &[Step], progress: &Progress) 
     }
 }
 
-/// The kind of node, as the client names it.
+/// Converts a node type to the client's create mode.
 fn mode(kind: OwnerKind) -> Mode {
     match kind {
         OwnerKind::Container => Mode::Container,
@@ -97,13 +97,13 @@ fn send<'a>(client: &Client, batch: &'a [Step]) -> Sent<'a> {
     Sent::Batch(batch, client.multi(transaction))
 }
 
-/// The step of a batch that an error is about, and what is wrong with it.
+/// Finds the step of a batch that caused an error, and the underlying error.
 fn blame(error: Error, batch: &[Step]) -> (Error, &Step) {
     let Error::Transaction { index, error } = error else { return (error, &batch[0]) };
     (*error, batch.get(index).unwrap_or(&batch[0]))
 }
 
-/// Whether the next comparison may find that all is well.
+/// Whether the error is transient, so that comparing again may resolve it.
 fn is_passing(error: &Error) -> bool {
     let has_changed =
         matches!(error, Error::NodeExists | Error::NoNode | Error::BadVersion | Error::NotEmpty);

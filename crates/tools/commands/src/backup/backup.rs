@@ -1,4 +1,4 @@
-//! The command `backup`: chooses where the state comes from, and writes it.
+//! The `backup` command: selects the source of the state, and writes the backup.
 
 use crate::backup::moment::Moment;
 use crate::backup::snapshot::{State, Target, Written, count};
@@ -9,36 +9,38 @@ use clap::{ArgGroup, Args};
 use std::io::{self, IsTerminal, Write, stdout};
 use std::path::PathBuf;
 
-/// Write the state of an ensemble to a file, from which any server starts.
+/// Back up the state of an ensemble to a file from which any server can start.
 ///
-/// The state comes from a running ensemble, or from the snapshots and logs of a data directory. The
-/// file is a snapshot of ZooKeeper's format. It is read back and durable before the command ends.
+/// The source is a running ensemble, or the snapshots and logs in a data directory. The file is a
+/// snapshot in ZooKeeper's format. It is read back and synced to disk before the command exits.
 #[derive(Debug, Args)]
 #[command(
     group = ArgGroup::new("source").required(true).multiple(true),
     after_help = AFTER_HELP
 )]
 pub struct Backup {
-    /// The new file; .gz or .snappy compresses it. In a directory it is named after its zxid. `-`
-    /// is stdout
+    /// The file to create; a .gz or .snappy suffix compresses it. If a directory is given, the file
+    /// is named after its zxid. `-` is stdout
     #[arg(value_name = "FILE | DIR | -")]
     file: PathBuf,
-    /// A server's admin server, such as http://host:8080 or https://host:8080
+    /// URL of an admin server to fetch a snapshot from, such as http://host:8080 or
+    /// https://host:8080
     #[arg(long, value_name = "URL", group = "source")]
     admin: Option<String>,
-    /// The ensemble, as host:port,.../chroot. With --admin: if that one has no snapshot
+    /// Read this ensemble as a client, given as host:port,.../chroot. With --admin, it is the
+    /// fallback if no snapshot can be fetched
     #[arg(long, value_name = "HOSTS", group = "source")]
     server: Option<String>,
-    /// A dataDir: of a running server, a stopped one, or a copy
+    /// Read this dataDir, which may belong to a running or stopped server, or be a copy
     #[arg(long, value_name = "DIR", group = "source", conflicts_with_all = ["admin", "server"])]
     from_data: Option<PathBuf>,
-    /// The dataLogDir, if it is another
+    /// The dataLogDir, if it differs from the dataDir
     #[arg(long, value_name = "DIR", requires = "from_data")]
     log_dir: Option<PathBuf>,
-    /// The state after this zxid (0x1a00000003), or at this time (2026-12-24T18:00:00Z)
+    /// Back up the state after this zxid (0x1a00000003), or at this time (2026-12-24T18:00:00Z)
     #[arg(long, value_name = "ZXID | TIME", requires = "from_data", value_parser = Moment::parse)]
     at: Option<Moment>,
-    /// Only this node and all below it
+    /// Back up only this znode and its descendants
     #[arg(long, value_name = "PATH", default_value = "/")]
     path: String,
     #[command(flatten)]

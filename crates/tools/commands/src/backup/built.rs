@@ -1,7 +1,7 @@
-//! A state out of what a client has read.
+//! Builds a state from the nodes that a client has read.
 //!
-//! Ephemeral nodes are left out, since their sessions cannot be had. What a server needs and the
-//! client has not read is that of a new server.
+//! Ephemeral nodes are omitted, since a client cannot read their sessions. Anything that a server
+//! needs but the client has not read is initialized as on a new server.
 
 use crate::backup::live::Nodes;
 use crate::backup::snapshot::{State, TREE};
@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use tree::TreeBuilder;
 use wire::{NodeRecord, OPEN_ACL_ID, StatPersisted};
 
-/// Builds the state. Also returns how many ephemeral nodes were left out.
+/// Builds the state. Also returns how many ephemeral nodes were omitted.
 ///
 /// # Errors
 /// If a node has no parent.
@@ -53,23 +53,25 @@ pub(crate) fn build(nodes: &Nodes, is_exact: bool) -> Result<(State, usize)> {
     Ok((State { tree: builder.finish(last)?, zxid: last, is_exact, partial: None }, left_out))
 }
 
-/// All paths, with those that every tree has and those above each node: parents first.
+/// All paths, parents first, including the system nodes that every tree has and the ancestors of
+/// each node.
 fn paths(nodes: &Nodes) -> BTreeSet<&str> {
     let mut paths: BTreeSet<&str> = nodes.keys().map(String::as_str).collect();
     paths.extend(["/", "/zookeeper", "/zookeeper/config", "/zookeeper/quota"]);
-    // A subtree was read whole, so only its top can lack what is above it.
+    // The subtree was read completely, so only its root can lack ancestors.
     let top = nodes.keys().find(|path| *path != "/").map(String::as_str).unwrap_or_default();
     paths.extend(top.match_indices('/').skip(1).map(|(at, _)| &top[..at]));
     paths
 }
 
-/// The number that the next sequential child of a node gets.
+/// The sequence number that the next sequential child of a node gets.
 pub(crate) fn sequence_counter(stat: &Stat) -> i32 {
-    // Clients see each child counted when it was created, and again when it is gone.
+    // The cversion that clients see counts each child once when it is created, and again when it is
+    // deleted.
     (stat.cversion.wrapping_add(stat.num_children).cast_unsigned() / 2).cast_signed()
 }
 
-/// The stat as servers store it.
+/// Converts a stat to the form that servers store.
 fn persisted(stat: &Stat) -> StatPersisted {
     StatPersisted {
         czxid: stat.czxid,

@@ -1,8 +1,9 @@
-//! Raises the counters from which sequential nodes get their names.
+//! Advances the counters from which sequential nodes get their names.
 //!
 //! A restored parent counts only the children that the restore has created. New children would then
-//! sort before the restored ones, and fail with `NodeExists` on reaching their names. No request
-//! sets a counter, so a child is created and deleted in one transaction, once for each number.
+//! sort before the restored ones, and fail with `NodeExists` when the counter reaches their names.
+//! No request can set a counter, so for each number a child is created and deleted in one
+//! transaction.
 
 use crate::backup::apply::{Outcome, apply};
 use crate::backup::progress::Progress;
@@ -10,7 +11,7 @@ use anyhow::{Result, ensure};
 use quorate_client::Client;
 use tree::reconcile::{Step, raising};
 
-/// A counter that is behind the names of its parent's children.
+/// A counter that lags behind the sequence numbers of its node's children.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Counter {
     pub(crate) parent: String,
@@ -18,14 +19,14 @@ pub(crate) struct Counter {
     pub(crate) to: i32,
 }
 
-/// The number at the end of a name, if a sequential create can have put it there.
+/// The number at the end of a name, if it could be the suffix of a sequential node.
 pub(crate) fn sequence_number(path: &str) -> Option<i32> {
     let digits = path.get(path.len().checked_sub(DIGITS)?..)?;
     digits.bytes().all(|digit| digit.is_ascii_digit()).then(|| digits.parse().ok())?
 }
 
-/// Raises the counters. Warns of each one that is too far behind, or that the servers refuse to
-/// raise: its nodes are restored all the same.
+/// Advances the counters. Prints a warning for each counter that is too far behind, or that the
+/// servers refuse to advance; its nodes are still restored.
 pub(crate) async fn raise_all(client: &Client, counters: &[Counter]) -> Outcome {
     for counter in counters {
         match raise(client, counter).await {
@@ -57,6 +58,6 @@ async fn raise(client: &Client, Counter { parent, from, to }: &Counter) -> Resul
 }
 
 const DIGITS: usize = 10;
-/// Each number takes about 150 bytes in the servers' logs.
+/// The most that a counter is advanced. Each increment takes about 150 bytes in the servers' logs.
 const RAISE_MAX: usize = 10_000_000;
 const RAISES_AT_ONCE: usize = 10_000;

@@ -1,7 +1,8 @@
-//! A state out of a data directory: the newest snapshot before the moment, and the log from there.
+//! Reads a state from a data directory: loads the newest snapshot before the requested point, and
+//! replays the log from there.
 //!
-//! The directory may be a running server's, a stopped one's, or a copy of either, also one that was
-//! made file by file while the server wrote. Nothing in it is changed.
+//! The directory may belong to a running or a stopped server, or be a copy, even a copy made file
+//! by file while the server was writing. It is never modified.
 
 use crate::backup::disk::ReadOnly;
 use crate::backup::moment::{Moment, show};
@@ -23,15 +24,16 @@ use storage::{
 };
 use wire::{SnapshotHeader, TxnHeader};
 
-/// The longest record that is read, in bytes: the limit of the server that wrote it is not known.
+/// The maximum record size, in bytes. It is generous because the limit of the server that wrote the
+/// log is unknown.
 const RECORD_SIZE_MAX: usize = 1 << 30;
 const READ: ReadOptions =
     ReadOptions { record_size_max: RECORD_SIZE_MAX, tail: Tail::Live, refuse_gaps: true };
 
-/// The state at a moment; `None` for the last one that the directory has.
+/// Reads the state at `moment`, or the latest state in the directory if `moment` is `None`.
 ///
 /// # Errors
-/// If its snapshots and logs do not lead there, or are damaged.
+/// If the snapshots and logs do not cover that point, or are corrupt.
 pub(crate) fn read(data: &Path, log: Option<&Path>, moment: Option<Moment>) -> Result<State> {
     let disk = ReadOnly::new(Progress::new("bytes read", 0));
     let (engine, dirs) = locate(&disk, data, log)?;
@@ -49,7 +51,7 @@ pub(crate) fn read(data: &Path, log: Option<&Path>, moment: Option<Moment>) -> R
             };
             match last_logged(&disk, &logs, READ)? {
                 Some(last) if last >= newest.zxid => last,
-                // What came after the snapshot is not here, and nothing can complete it.
+                // The logs hold nothing after the snapshot, so there is nothing to replay over it.
                 Some(_) | None => return load(&newest.path, Some(newest.zxid)),
             }
         }
@@ -63,7 +65,8 @@ fn of_journal(history: &History<'_, ReadOnly>, moment: Option<Moment>) -> Result
         Some(Moment::After(zxid)) => history.after(zxid),
         Some(Moment::At(time)) => history.at(time),
     };
-    // A running server appends to the journal and purges files, which can look like damage.
+    // Retry: a running server appends to the journal and purges files, which can look like
+    // corruption.
     let tree = (1..JOURNAL_READS_MAX).find_map(|_| read().ok()).map_or_else(read, Ok)?;
     let logs = history.dirs.logs();
     let tree = tree.ok_or_else(|| {
@@ -73,7 +76,7 @@ fn of_journal(history: &History<'_, ReadOnly>, moment: Option<Moment>) -> Result
     Ok(State { tree, zxid, is_exact, partial: None })
 }
 
-/// Brings a tree to the state after exactly that transaction.
+/// Rebuilds the tree exactly as it was after transaction `at`.
 fn replay(disk: &ReadOnly, dirs: &Dirs, at: Zxid) -> Result<State> {
     let options = RecoveryOptions { read: READ, ..RecoveryOptions::default() };
     let tree = match node::reload(disk, dirs, options, TREE, at, RecentLimits::NONE) {
@@ -96,7 +99,7 @@ fn replay(disk: &ReadOnly, dirs: &Dirs, at: Zxid) -> Result<State> {
     Ok(State { tree, zxid: at, is_exact, partial: None })
 }
 
-/// Says which states there are in place of the one that was asked for.
+/// Builds the error for an unavailable state, which says what the logs do cover.
 fn unreachable(disk: &ReadOnly, logs: &Path, at: Zxid) -> anyhow::Error {
     let first = list_logs(disk, logs).ok().and_then(|files| files.first().map(|file| file.first));
     let last = last_logged(disk, logs, READ).ok().flatten();
@@ -109,7 +112,7 @@ fn unreachable(disk: &ReadOnly, logs: &Path, at: Zxid) -> anyhow::Error {
     anyhow!("{}: no way to the state after {at}: {text}", logs.display())
 }
 
-/// The last transaction before the first one that is later than `time`.
+/// Finds the transaction that precedes the first transaction later than `time`.
 fn last_before(disk: &ReadOnly, logs: &Path, time: WallTime) -> Result<Zxid> {
     let files = list_logs(disk, logs)?;
     let begins: Vec<(Zxid, WallTime)> =
@@ -136,7 +139,7 @@ fn last_before(disk: &ReadOnly, logs: &Path, time: WallTime) -> Result<Zxid> {
     Ok(last)
 }
 
-/// When the first transaction of a log was proposed; `None` of a log without any.
+/// The time at which the first transaction of a log file was proposed; `None` if the log is empty.
 fn first_time(path: &Path) -> Option<WallTime> {
     let mut bytes = [0; FIRST_RECORD + TxnHeader::SIZE];
     File::open(path).ok()?.read_exact_at(&mut bytes, 0).ok()?;
@@ -144,11 +147,11 @@ fn first_time(path: &Path) -> Option<WallTime> {
     (header.zxid != 0).then_some(WallTime(header.time))
 }
 
-/// Where the payload of the first record begins: behind its checksum and length.
+/// The offset of the first record's payload, after its checksum and length.
 const FIRST_RECORD: usize = SnapshotHeader::SIZE + 12;
 
-/// The engine whose data is in force, and its directories. The operator may also name an engine's
-/// own directory, or `version-2`.
+/// Finds the active engine and its directories. The operator may also pass an engine's own
+/// directory, or `version-2`.
 fn locate(disk: &ReadOnly, data: &Path, log: Option<&Path>) -> Result<(EngineKind, Dirs)> {
     let root = |dir: &Path| -> Result<PathBuf> {
         let mut root = std::path::absolute(dir)?;

@@ -1,7 +1,8 @@
-//! The disk of a data directory that is not ours: it is only read, whatever the code above does.
+//! A read-only disk for a data directory that belongs to a server. It rejects all writes, whatever
+//! the calling code does.
 //!
-//! Recovery makes sure that a snapshot is durable before it relies on it. Here that does nothing:
-//! the directory may be a running server's, or on a disk that cannot be written.
+//! Recovery fsyncs a snapshot before it relies on it. Here fsync is a no-op, because the directory
+//! may belong to a running server or be on a read-only file system.
 
 use crate::backup::progress::Progress;
 use std::io;
@@ -9,7 +10,7 @@ use std::path::Path;
 use std::sync::Arc;
 use storage::{Disk, DiskFile, Entry, StdDisk, StdFile};
 
-/// The file system, for reading. It counts what is read.
+/// Read-only access to the file system, which reports the bytes read as progress.
 #[derive(Clone, Debug)]
 pub(crate) struct ReadOnly {
     progress: Arc<Progress>,

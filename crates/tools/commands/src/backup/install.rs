@@ -1,4 +1,4 @@
-//! A restore into an empty data directory, on which a server then starts.
+//! Restores a backup into an empty data directory, from which a server can then start.
 
 use crate::backup::snapshot::{State, write};
 use anyhow::{Result, ensure};
@@ -9,7 +9,7 @@ use storage::{Compression, DirLock, Dirs, Disk, StdDisk, make_dir, mark_lost};
 /// Writes the state as the first snapshot of the directory.
 ///
 /// # Errors
-/// If a server uses the directory, it has a database, or the disk fails.
+/// If the directory is in use by a server or already contains a database, or on an I/O error.
 pub(crate) fn install(state: &State, data: &Path, log: Option<&Path>) -> Result<PathBuf> {
     let mut dirs = Dirs { data: data.to_owned(), log: log.unwrap_or(data).to_owned() };
     let _locks = DirLock::take_all(&mut dirs, true)?;

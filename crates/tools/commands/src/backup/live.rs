@@ -1,11 +1,11 @@
-//! A subtree of a running ensemble, as a client reads it.
+//! Reads a subtree of a running ensemble as a client.
 //!
-//! Requests are pipelined: the answers of one node tell which to ask for next. A watch on the subtree
-//! tells what has changed meanwhile, and that is read again. So all nodes are of one moment in the
-//! end, but for access lists, of whose changes no server tells.
+//! Requests are pipelined: the responses for one node determine which nodes to request next. A
+//! recursive watch reports the nodes that change in the meantime, and those are read again. The
+//! result is therefore consistent at one point in time, except for ACLs, whose changes trigger no
+//! watch events.
 //!
-//! A client sees no sessions, and no difference between ordinary nodes, containers and nodes with a
-//! time to live.
+//! A client cannot see sessions, and cannot distinguish persistent, container and TTL nodes.
 
 use crate::backup::progress::Progress;
 use crate::backup::subtree::is_below;
@@ -17,11 +17,11 @@ use quorate_client::{
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::task::{Context, Poll, Waker};
 
-/// How many nodes are asked for at once.
+/// How many nodes are requested at a time.
 const WINDOW: usize = 1000;
-/// How often changed nodes are read again before the moment is given up.
+/// How many times changed nodes are reread before the reader stops trying for a consistent result.
 const ROUNDS_MAX: u32 = 20;
-/// How much is read in one request, in bytes: servers and clients accept 1 MiB by default.
+/// The maximum number of bytes read in one request. Servers and clients accept 1 MiB by default.
 const AT_ONCE_SIZE_MAX: usize = 512 << 10;
 
 /// A node as clients see it.
@@ -32,18 +32,19 @@ pub(crate) struct Node {
     pub(crate) stat: Stat,
 }
 
-/// Nodes by path: each one behind its parent.
+/// Nodes by path. Each node sorts after its parent.
 pub(crate) type Nodes = BTreeMap<String, Node>;
 
-/// The nodes from `top` on, those above it, and whether they are all of one moment.
+/// Reads the subtree at `top` and its ancestors. Also returns whether the result is consistent at
+/// one point in time.
 ///
 /// # Errors
-/// If there is no such node, or some may not be read.
+/// If `top` does not exist, or the client lacks permission to read a node.
 pub(crate) async fn read_at_once(client: &Client, top: &str) -> Result<(Nodes, bool)> {
     let mut watch = match client.watch_recursive(top).await {
         Ok(watch) => Some(watch),
         Err(error) if error.is_final() => return Err(about(error, top)),
-        // Servers before 3.6 have no such watch.
+        // Servers before 3.6 have no recursive watches.
         Err(_) => None,
     };
     let mut nodes = read(client, top).await?;
@@ -55,7 +56,7 @@ pub(crate) async fn read_at_once(client: &Client, top: &str) -> Result<(Nodes, b
         is_exact = catch_up(client, top, watch, &mut nodes).await?;
     }
     for path in above(top) {
-        // What is above is not of the subtree: without permission it is left out.
+        // Ancestors are not part of the subtree, so unreadable ones are skipped.
         let found = (client.get_or_null(path).await, client.acl(path).await);
         if let (Ok((data, stat)), Ok((acl, _))) = found {
             nodes.insert(path.to_owned(), Node { data, acl, stat });
@@ -64,21 +65,21 @@ pub(crate) async fn read_at_once(client: &Client, top: &str) -> Result<(Nodes, b
     Ok((nodes, is_exact))
 }
 
-/// The paths above a node, the root first.
+/// The paths of a node's ancestors, starting with the root.
 fn above(top: &str) -> impl Iterator<Item = &str> {
     top.match_indices('/').filter(move |_| top != "/").map(|(at, _)| &top[..at.max(1)])
 }
 
-/// The nodes above `top` that do not exist, the highest first.
+/// The ancestors of `top` that do not exist, from the root down.
 ///
 /// # Errors
-/// If the server does not answer.
+/// If the server does not respond.
 pub(crate) async fn missing_above(client: &Client, top: &str) -> Result<Vec<String>> {
     let mut missing = Vec::new();
     for path in above(top) {
         match client.exists(path).await {
             Ok(None) => missing.push(path.to_owned()),
-            // Without permission to read it, it is there all the same.
+            // `NoAuth` implies that the node exists.
             Ok(Some(_)) | Err(Error::NoAuth) => {}
             Err(error) => return Err(about(error, path)),
         }
@@ -86,9 +87,9 @@ pub(crate) async fn missing_above(client: &Client, top: &str) -> Result<Vec<Stri
     Ok(missing)
 }
 
-/// Reads again what has changed meanwhile, all of it in one request: a server answers that from one
-/// state. If only these nodes have changed until then, all nodes are of that moment. Returns false
-/// if others change each time.
+/// Rereads all nodes that have changed, in one request, which the server answers from a single
+/// state. If no other node has changed by then, the whole result is consistent with that state.
+/// Returns false if other nodes change in every round.
 async fn catch_up(
     client: &Client,
     top: &str,
@@ -97,7 +98,8 @@ async fn catch_up(
 ) -> Result<bool> {
     let mut changed = BTreeSet::new();
     for _ in 0..ROUNDS_MAX {
-        // The events of all that this server has applied come before its answer.
+        // The server sends the events for all transactions that it has applied before its reply to
+        // the sync.
         client.sync(top).await.map_err(|error| about(error, top))?;
         match news(watch, top) {
             News::Changed(paths) => changed.extend(paths),
@@ -138,17 +140,17 @@ async fn catch_up(
     Ok(false)
 }
 
-/// What a watch has told.
+/// The changes that a watch has reported.
 enum News {
-    /// These nodes, and the stats of those above them.
+    /// These nodes have changed. The set includes parents whose stat has changed.
     Changed(BTreeSet<String>),
-    /// Some events are missing.
+    /// Some events were missed.
     Missed,
     /// The watch has ended.
     Over,
 }
 
-/// All events that have come.
+/// Drains the events received so far.
 fn news(watch: &mut Watch, top: &str) -> News {
     let (mut changed, mut is_whole) = (BTreeSet::new(), true);
     let mut context = Context::from_waker(Waker::noop());
@@ -167,7 +169,7 @@ fn news(watch: &mut Watch, top: &str) -> News {
     if is_whole { News::Changed(changed) } else { News::Missed }
 }
 
-/// Takes over what one request has found. The access lists of new nodes are read one by one.
+/// Merges the results of one multi-read into `nodes`. The ACLs of new nodes are read individually.
 async fn update(
     client: &Client,
     nodes: &mut Nodes,
@@ -205,23 +207,24 @@ async fn read_acl(call: Call<(Vec<Acl>, Stat)>, path: &str) -> Result<Option<Vec
     Ok(Some(acl))
 }
 
-/// The nodes from `top` on; none if it does not exist.
+/// Reads the subtree at `top`. The result is empty if `top` does not exist.
 ///
 /// # Errors
-/// If some may not be read.
+/// If the client lacks permission to read a node.
 pub(crate) async fn read(client: &Client, top: &str) -> Result<Nodes> {
     let mut nodes = Nodes::new();
     read_into(client, VecDeque::from([top.to_owned()]), true, &mut nodes).await?;
     Ok(nodes)
 }
 
-/// What was asked for, in the order of the answers.
+/// A request in flight. These are queued in the order of their responses.
 enum Asked {
     Node(String, Call<(Option<Bytes>, Stat)>, Call<(Vec<Acl>, Stat)>),
     Children(String, Call<Vec<String>>),
 }
 
-/// Reads nodes, and with `is_deep` all below them. Those that are gone are left out.
+/// Reads the queued nodes, and with `is_deep` their descendants. Nodes that no longer exist are
+/// skipped.
 async fn read_into(
     client: &Client,
     mut queue: VecDeque<String>,
@@ -261,7 +264,8 @@ fn found<T>(answer: Result<T, Error>, path: &str) -> Result<Option<T>> {
     if_there(answer).map_err(|error| about(error, path))
 }
 
-/// To all but administrators of a node, a server shows `x` in place of each hash.
+/// Whether the digest is masked: a server shows `x` instead of each hash to clients without admin
+/// permission on the node.
 fn is_hidden(acl: &Acl) -> bool {
     acl.id.scheme == "digest" && acl.id.id.ends_with(":x")
 }

@@ -1,4 +1,4 @@
-//! The moment of a state: a transaction, or a time.
+//! A point in an ensemble's history, given as a zxid or a time.
 
 use anyhow::{Result, anyhow};
 use base::{WallTime, Zxid};
@@ -6,20 +6,20 @@ use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
 
-/// Which state is wanted.
+/// The point in history whose state is requested.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Moment {
-    /// That after this transaction.
+    /// The state after this transaction.
     After(Zxid),
-    /// That at this time, by the clocks of the servers that led.
+    /// The state at this time, according to the leaders' clocks.
     At(WallTime),
 }
 
 impl Moment {
-    /// Reads `0x1a00000003`, `2026-12-24T18:00:00Z`, or a local time such as `2026-12-24 18:00`.
+    /// Parses `0x1a00000003`, `2026-12-24T18:00:00Z`, or a local time such as `2026-12-24 18:00`.
     ///
     /// # Errors
-    /// If it is none of these.
+    /// If `text` has none of these forms.
     pub(crate) fn parse(text: &str) -> Result<Moment> {
         if let Some(hex) = text.strip_prefix("0x") {
             let zxid = i64::from_str_radix(hex, 16).ok().filter(|zxid| *zxid >= 0);
@@ -39,7 +39,7 @@ impl Moment {
 const EXPECTED: &str = "expected a zxid as 0x1a00000003, a time as 2026-12-24T18:00:00Z, or a local \
                         time as 2026-12-24T18:00:00";
 
-/// A time as people and `--at` read it.
+/// Formats a time in a readable form that `--at` also accepts.
 pub(crate) fn show(time: WallTime) -> String {
     match Timestamp::from_millisecond(time.0) {
         Ok(time) => time.to_string(),

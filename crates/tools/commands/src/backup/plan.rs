@@ -1,7 +1,7 @@
-//! What a restore would change in a running ensemble: the differences of two subtrees.
+//! Plans a restore into a running ensemble, from the differences between two subtrees.
 //!
-//! Ephemeral nodes belong to living sessions. Those of the backup cannot come back, and those of
-//! the ensemble are left alone, with all nodes above them.
+//! Ephemeral nodes belong to live sessions. Those in the backup cannot be restored, and those in
+//! the ensemble are preserved, together with their ancestors.
 
 use crate::backup::built::sequence_counter;
 use crate::backup::counters::{Counter, sequence_number};
@@ -15,20 +15,20 @@ use std::fmt;
 use tree::reconcile::{Fate, Present, Removals, Step, Wanted, difference};
 use wire::{OwnerKind, parent_and_name, validate_path};
 
-/// All changes, in an order in which they can be made: access lists last, for they may close what
-/// the others need.
+/// All changes, in an order in which they can be applied. ACL changes are last, because they may
+/// revoke permissions that the other steps need.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Plan {
     pub(crate) steps: Vec<Step>,
-    /// The counters that are behind now. The steps raise them in part.
+    /// The sequence counters that currently lag. The steps advance them part of the way.
     pub(crate) counters: Vec<Counter>,
-    /// How many ephemeral nodes of the backup cannot come back.
+    /// How many ephemeral nodes in the backup cannot be restored.
     pub(crate) lost_ephemerals: usize,
-    /// How many ephemeral nodes are there that the backup does not have.
+    /// How many ephemeral nodes exist in the ensemble but not in the backup.
     pub(crate) kept_ephemerals: usize,
 }
 
-/// From which path of the backup to which path of the ensemble.
+/// Maps a source path in the backup to a destination path in the ensemble.
 #[derive(Clone, Debug)]
 pub(crate) struct Way {
     from: String,
@@ -37,7 +37,7 @@ pub(crate) struct Way {
 
 impl Way {
     /// # Errors
-    /// If a path is not valid, or is the servers' own.
+    /// If a path is invalid, or is in the reserved `/zookeeper` subtree.
     pub(crate) fn new(from: &str, to: &str) -> Result<Way> {
         for path in [from, to] {
             ensure!(validate_path(path).is_ok(), "{path:?} is no valid path");
@@ -53,7 +53,7 @@ impl Way {
         &self.to
     }
 
-    /// Where a node of the backup goes; `None` if it is not in the subtree.
+    /// The destination of a node in the backup; `None` if it is not in the subtree.
     fn forth(&self, path: &str) -> Option<String> {
         moved(path, &self.from, &self.to).filter(|path| !is_below(path, SERVERS_OWN))
     }
@@ -69,12 +69,12 @@ fn moved(path: &str, from: &str, to: &str) -> Option<String> {
 }
 
 impl Plan {
-    /// What makes the subtree of the ensemble that of the backup. `present` is the ensemble's, and
-    /// `missing` the nodes above it that do not exist; `may_delete` is false to leave nodes that
-    /// the backup does not have.
+    /// Plans the changes that make the ensemble's subtree match the backup. `present` is the
+    /// ensemble's subtree, and `missing` lists its ancestors that do not exist. If `may_delete` is
+    /// false, nodes that are not in the backup are kept.
     ///
     /// # Errors
-    /// If the backup has no such nodes, or an ephemeral node is in the way.
+    /// If the source path is not in the backup, or an ephemeral node occupies a path to restore.
     pub(crate) fn new(
         state: &State,
         way: &Way,
@@ -116,7 +116,7 @@ impl Plan {
                    end before"
             );
         }
-        // In the order of paths, in which parents come before their children.
+        // Sort by path, so that parents precede their children.
         plan.steps.sort_by(|a, b| a.path().cmp(b.path()));
         lists.sort_by(|a: &Step, b| a.path().cmp(b.path()));
         let mut deletions = Vec::new();
@@ -140,7 +140,8 @@ impl Plan {
     }
 }
 
-/// The parents that would give a new sequential node a number that is not above all restored ones.
+/// Finds the parents whose next sequence number would not be greater than those of all restored
+/// children.
 fn counters_behind(
     state: &State,
     way: &Way,
@@ -153,20 +154,21 @@ fn counters_behind(
         let in_backup = state.tree.find(&moved(parent, &way.to, &way.from)?)?;
         let to = state.tree.stat_persisted(in_backup).cversion;
         let from = present.get(parent).map_or(0, |node| sequence_counter(&node.stat));
-        // A number that the counter had not reached is part of a name that the client chose.
+        // A number that the backup's counter had not reached is just part of a name that a client
+        // chose.
         (from..to).contains(&number).then(|| (parent.to_owned(), (from, to)))
     };
     let parents: BTreeMap<String, (i32, i32)> = wanted.iter().filter_map(behind).collect();
     parents.into_iter().map(|(parent, (from, to))| Counter { parent, from, to }).collect()
 }
 
-/// A node above the subtree: an ordinary one without data.
+/// The step that creates a missing ancestor of the subtree, as an empty persistent node.
 fn empty(path: &str) -> Step {
     let (data, acl) = (Some(Bytes::new()), Acl::open());
     Step::Create { path: path.to_owned(), data, acl, kind: OwnerKind::Persistent }
 }
 
-/// A node of the ensemble as it is compared.
+/// Converts a node of the ensemble to the form used for comparison.
 fn seen(node: &Node) -> Present<'_> {
     Present {
         data: node.data.as_deref(),
@@ -177,7 +179,7 @@ fn seen(node: &Node) -> Present<'_> {
     }
 }
 
-/// Finds the nodes below `to` that go. Returns how many ephemeral ones stay.
+/// Finds the nodes under `to` that must be deleted. Returns how many ephemeral nodes are kept.
 fn deletions_of(
     present: &Nodes,
     wanted: &BTreeSet<String>,
@@ -188,7 +190,8 @@ fn deletions_of(
         .iter()
         .filter(|(path, _)| is_below(path, to) && !is_below(path, SERVERS_OWN))
         .collect();
-    // Each subtree before its next sibling. By whole paths `/a-b` would come in front of `/a/b`.
+    // Sort each subtree before its next sibling. Comparing whole paths would put `/a-b` before
+    // `/a/b`.
     nodes.sort_by(|(a, _), (b, _)| a.split('/').cmp(b.split('/')));
     let mut removals = Removals::default();
     for (path, node) in nodes {
@@ -219,7 +222,7 @@ impl fmt::Display for Line<'_> {
     }
 }
 
-/// Servers write these nodes themselves, or refuse them to clients.
+/// The reserved subtree: servers write these nodes themselves, or reject client writes to them.
 const SERVERS_OWN: &str = "/zookeeper";
 
 #[cfg(test)]

@@ -1,19 +1,19 @@
-//! Shows how far a long step is: one line on stderr, if that is a terminal.
+//! Shows the progress of a long step in one line on stderr, if stderr is a terminal.
 
 use std::io::{IsTerminal, Write, stderr};
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-/// A step that is done in this time needs no progress; and how often the line changes.
+/// The update interval of the line. A step that finishes within this time shows no progress.
 const STEP_TIME: Duration = Duration::from_millis(500);
 
 /// The progress of one step.
 #[derive(Debug)]
 pub(crate) struct Progress {
     what: String,
-    /// How much there is to do; 0 if nobody knows.
+    /// The total amount of work; 0 if unknown.
     total: u64,
-    /// The amount that is done, and when the line was written; `None` without a terminal.
+    /// The amount done so far, and when the line was last written; `None` without a terminal.
     line: Option<Mutex<Line>>,
 }
 
@@ -25,14 +25,14 @@ struct Line {
 }
 
 impl Progress {
-    /// A step that begins now.
+    /// Starts tracking a step.
     pub(crate) fn new(what: &str, total: u64) -> Progress {
         let line = Line { done: 0, written_at: Instant::now(), is_there: false };
         let line = stderr().is_terminal().then(|| Mutex::new(line));
         Progress { what: what.to_owned(), total, line }
     }
 
-    /// So much more is done.
+    /// Records that `amount` more work is done.
     pub(crate) fn add(&self, amount: u64) {
         let Some(line) = &self.line else { return };
         let Ok(mut line) = line.lock() else { return };

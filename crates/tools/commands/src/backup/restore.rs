@@ -1,4 +1,5 @@
-//! The command `restore`: into an empty data directory, or as a client into a running ensemble.
+//! The `restore` command: restores into an empty data directory, or as a client into a running
+//! ensemble.
 
 use crate::backup::apply::{Outcome, apply};
 use crate::backup::counters::{Counter, raise_all};
@@ -16,35 +17,37 @@ use std::io::{IsTerminal, Write, stdin};
 use std::path::PathBuf;
 use tree::Partial;
 
-/// Bring a backup back: as the data of a new ensemble, or a subtree into a running one.
+/// Restore a backup as the data of a new ensemble, or restore a subtree into a running ensemble.
 ///
-/// Without --yes a running ensemble is not changed: the command prints what it would create, change
-/// and delete. It can be run again after an interruption, and then does what is left.
+/// Without --yes, a restore into a running ensemble is a dry run: the command only prints the
+/// znodes that it would create, change and delete. An interrupted restore can be run again, and
+/// then applies the remaining changes.
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("target").required(true), after_help = AFTER_HELP)]
 pub struct Restore {
-    /// A backup, or any snapshot of a server. `-` is stdin
+    /// A backup, or any snapshot file of a server. `-` is stdin
     #[arg(value_name = "FILE")]
     file: PathBuf,
-    /// The empty dataDir of a new server
+    /// Restore into this empty dataDir of a new server
     #[arg(long, value_name = "DIR", group = "target")]
     data_dir: Option<PathBuf>,
-    /// Its dataLogDir, if it is another
+    /// The dataLogDir, if it differs from the dataDir
     #[arg(long, value_name = "DIR", requires = "data_dir")]
     log_dir: Option<PathBuf>,
-    /// The running ensemble, as host:port,.../chroot
+    /// Restore into this running ensemble, given as host:port,.../chroot
     #[arg(long, value_name = "HOSTS", group = "target", requires = "path")]
     server: Option<String>,
-    /// The subtree of the backup; / for all but the servers' own nodes
+    /// The subtree of the backup to restore; / restores everything except the servers' own nodes
+    /// under /zookeeper
     #[arg(long, value_name = "PATH")]
     path: Option<String>,
-    /// Where it goes in the ensemble [default: the same path]
+    /// The destination path in the ensemble [default: the same as --path]
     #[arg(long, value_name = "PATH", requires = "server")]
     to: Option<String>,
-    /// Change the ensemble, not only print how
+    /// Apply the changes instead of only printing them
     #[arg(long, requires = "server")]
     yes: bool,
-    /// Leave nodes that the backup does not have
+    /// Keep znodes that are not in the backup instead of deleting them
     #[arg(long, requires = "server")]
     keep_others: bool,
     #[command(flatten)]
@@ -57,7 +60,8 @@ versions and times do not, and ephemeral nodes that are there stay.
 
 Exit codes: 0 done, 1 failure, 2 usage";
 
-/// How often the subtrees are compared again before others are taken to change them all the time.
+/// How many times the subtrees are compared before the restore fails because other clients keep
+/// changing them.
 const ROUNDS_MAX: u32 = 10;
 
 pub(crate) fn run(arguments: &Restore) -> Result<()> {
@@ -69,7 +73,7 @@ pub(crate) fn run(arguments: &Restore) -> Result<()> {
     let from = arguments.path.as_deref().unwrap_or("/");
     if let Some(dir) = &arguments.data_dir {
         let state = if from == "/" { state } else { select(&state, from)? };
-        // It is the whole tree of the new ensemble.
+        // The restored subtree is the whole tree of the new ensemble.
         let state = State { partial: None, ..state };
         let path = install(&state, dir, arguments.log_dir.as_deref())?;
         let nodes = count(&state.tree);
@@ -100,11 +104,11 @@ fn load_stdin() -> Result<State> {
     load(copy.path(), None)
 }
 
-/// Refuses to take a partial backup for more than it holds.
+/// Rejects a restore that would treat a partial backup as covering more than it does.
 fn check_partial(partial: &Partial, options: &Restore) -> Result<()> {
     let Partial { chroot, top } = partial;
     let is_inside = options.path.as_deref().is_some_and(|path| is_below(path, top));
-    // Paths in the file lack the chroot, so without it they name other nodes.
+    // Paths in the file omit the chroot, so without the chroot they refer to different nodes.
     let is_misplaced = !chroot.is_empty()
         && options.to.is_none()
         && options.server.as_deref().is_some_and(|servers| chroot_of(servers).is_empty());
@@ -128,7 +132,7 @@ async fn compare(client: &Client, state: &State, way: &Way, options: &Restore) -
     Plan::new(state, way, &present, &missing, !options.keep_others)
 }
 
-/// Changes the ensemble until the subtrees are the same.
+/// Applies changes until the ensemble's subtree matches the backup.
 async fn carry_out(
     client: &Client,
     mut plan: Plan,
@@ -139,7 +143,8 @@ async fn carry_out(
     println!("{}", sums(&plan));
     for _ in 0..ROUNDS_MAX {
         let outcome = if plan.steps.is_empty() {
-            // Only now are the counters known: each node that was created has raised one.
+            // The counters are known only now, because each created node has advanced its parent's
+            // counter.
             raise_all(client, &plan.counters).await
         } else {
             let progress = Progress::new("restoring", plan.steps.len() as u64);

@@ -1,8 +1,9 @@
-//! Snapshot files: loading one into a tree, and writing a tree into one.
+//! Loads a snapshot file into a tree, and writes a tree to a snapshot file.
 //!
-//! A file is loaded whole before anything is done with it: then every seal was good, every node has
-//! its parent, and the digest says whether the nodes are the state after one transaction. A server
-//! writes its snapshots while writes go on, so the nodes may be of different moments.
+//! A file is loaded completely before it is used. At that point every checksum has been verified,
+//! every node has a parent, and the digest shows whether the nodes are the exact state after one
+//! transaction. They may not be, because a server's snapshots are fuzzy: it writes them while it
+//! keeps applying transactions.
 
 use crate::backup::disk::ReadOnly;
 use crate::backup::progress::Progress;
@@ -21,26 +22,28 @@ use tempfile::TempDir;
 use tree::{Config, Partial, Tree, TreeBuilder};
 use wire::{OwnerRules, TxnDigest};
 
-/// How trees are built here. Owners are read with all kinds of nodes that a server may have.
+/// The configuration of the trees built here. Owner fields are decoded with all node types that a
+/// server may use.
 pub(crate) const TREE: Config =
     Config { digest: true, owners: OwnerRules { extended_types: true, emulate_353_ttl: false } };
 
-/// A state, and how well it is known.
+/// A tree, with its position in history and whether it is exact and complete.
 #[allow(missing_debug_implementations)]
 pub(crate) struct State {
     pub(crate) tree: Tree,
-    /// The last transaction of which it has everything or something.
+    /// The last transaction that the tree reflects, fully or partly.
     pub(crate) zxid: Zxid,
-    /// Whether it is the state after one transaction. Otherwise later ones may be in it in part.
+    /// Whether the tree is the exact state after one transaction. Otherwise it may partly reflect
+    /// later transactions.
     pub(crate) is_exact: bool,
-    /// Which part of the ensemble's tree it is, unless it is all of it.
+    /// The part of the ensemble's tree that this state covers; `None` for the whole tree.
     pub(crate) partial: Option<Partial>,
 }
 
-/// How a snapshot is compressed, by its first bytes: operators rename files.
+/// Detects the compression of a snapshot from its first bytes, because operators rename files.
 ///
 /// # Errors
-/// If the file cannot be read, or is no snapshot.
+/// If the file cannot be read, or is not a snapshot.
 pub(crate) fn compression(path: &Path) -> Result<Compression> {
     let name = || path.display().to_string();
     let (mut start, size) = (Vec::new(), Compression::BEGINNING_SIZE as u64);
@@ -58,11 +61,11 @@ pub(crate) fn compression(path: &Path) -> Result<Compression> {
     })
 }
 
-/// Loads a snapshot with any name. `begun` is the last transaction before the server began it, if
-/// that is known.
+/// Loads a snapshot, whatever its file name. `begun` is the last transaction before the server
+/// started writing it, if known.
 ///
 /// # Errors
-/// If it is damaged, cut short or no snapshot.
+/// If the file is corrupt, truncated or not a snapshot.
 pub(crate) fn load(path: &Path, begun: Option<Zxid>) -> Result<State> {
     let name = || path.display().to_string();
     let compression = compression(path)?;
@@ -87,8 +90,8 @@ pub(crate) fn load(path: &Path, begun: Option<Zxid>) -> Result<State> {
     let digest = trailer
         .digest
         .filter(|digest| digest.version == TxnDigest::VERSION && digest.tree == tree.digest());
-    // Behind the digest a server may have applied more, but it had read the nodes by then. A new
-    // epoch has no digest.
+    // The server may have applied more transactions after it took the digest, but it had already
+    // read the nodes by then. A new epoch has no digest.
     let zxid = digest.filter(|digest| digest.zxid.epoch() == last.epoch());
     Ok(State {
         is_exact: digest.is_some() || begun == Some(last),
@@ -98,7 +101,8 @@ pub(crate) fn load(path: &Path, begun: Option<Zxid>) -> Result<State> {
     })
 }
 
-/// Says what damage means for a backup; the storage speaks of a server's own files.
+/// Rewords a corruption error for a backup file. The storage crate's message assumes a server's own
+/// files.
 fn explain(error: Error) -> anyhow::Error {
     if let Error::Corrupt { path, offset, damage, .. } = error {
         return anyhow!("{}: damaged or cut short: {damage} at byte {offset}", path.display());
@@ -106,33 +110,35 @@ fn explain(error: Error) -> anyhow::Error {
     error.into()
 }
 
-/// A file to be written. It gets its name when it is whole, durable and verified.
+/// A backup file to be written. It gets its final name once it is complete, durable and verified.
 #[derive(Debug)]
 pub(crate) struct Target {
-    /// Where it is written first, beside its final place. Removed at the end.
+    /// The temporary directory in which the file is written first, next to its destination. It is
+    /// removed afterwards.
     workshop: TempDir,
     /// The directory of the file.
     dir: PathBuf,
-    /// The name that the caller wants; `None` for a snapshot's own.
+    /// The name that the caller chose; `None` for the standard snapshot name.
     name: Option<PathBuf>,
 }
 
-/// What was written.
+/// The result of writing a backup.
 #[derive(Debug)]
 pub(crate) struct Written {
     pub(crate) path: PathBuf,
     pub(crate) nodes: usize,
     /// The length of the file in bytes.
     pub(crate) size: u64,
-    /// Whether the same state was there already, and was left alone.
+    /// Whether a file with the same state already existed, and was left unchanged.
     pub(crate) was_there: bool,
 }
 
 impl Target {
-    /// A file with this path, or in this directory if it is one. Nothing is ever overwritten.
+    /// Targets the file `path`, or a file inside `path` if it is a directory. Nothing is ever
+    /// overwritten.
     ///
     /// # Errors
-    /// If there is such a file, or none can be made.
+    /// If the file already exists, or cannot be created.
     pub(crate) fn new(path: &Path) -> Result<Target> {
         let (dir, name) = if path.is_dir() {
             (path, None)
@@ -141,21 +147,21 @@ impl Target {
             let parent = path.parent().filter(|dir| !dir.as_os_str().is_empty());
             (parent.unwrap_or(Path::new(".")), Some(path.to_owned()))
         };
-        // Only the owner gets in: a backup has all data and all hashes of passwords.
+        // Only the owner may have access: a backup contains all data and all password hashes.
         let workshop = tempfile::Builder::new().prefix(UNFINISHED_PREFIX).tempdir_in(dir);
         let workshop = workshop.with_context(|| dir.display().to_string())?;
         Ok(Target { workshop, dir: dir.to_owned(), name })
     }
 
-    /// A directory for what is needed only until the file is written.
+    /// A directory for temporary files that are needed only until the backup is written.
     pub(crate) fn workshop(&self) -> &Path {
         self.workshop.path()
     }
 
-    /// Writes a state, reads it back, and gives the file its name.
+    /// Writes a state, reads it back, and renames the file to its final name.
     ///
     /// # Errors
-    /// If the disk fails, or what is read back is something else.
+    /// On an I/O error, or if the state read back differs.
     pub(crate) fn write(self, state: &State) -> Result<Written> {
         let unnamed = self.write_and_verify(state)?;
         let path = match &self.name {
@@ -179,7 +185,8 @@ impl Target {
         Ok(Written { path, nodes, size, was_there: false })
     }
 
-    /// Writes a state and reads it back. The file is removed, and lives until it is closed.
+    /// Writes a state and reads it back. The returned file is unlinked, and exists only until it is
+    /// closed.
     ///
     /// # Errors
     /// As for [`Target::write`].
@@ -212,12 +219,12 @@ fn compression_by_name(path: &Path) -> Compression {
     [Compression::Gzip, Compression::Snappy].into_iter().find(is).unwrap_or_default()
 }
 
-/// How many nodes there are. ZooKeeper counts the root twice.
+/// The number of nodes. The tree's own count includes the root twice, as ZooKeeper's does.
 pub(crate) fn count(tree: &Tree) -> usize {
     tree.node_count() - 1
 }
 
-/// Writes a state as the snapshot of its zxid, durably.
+/// Durably writes a state as a snapshot named after its zxid.
 pub(crate) fn write(state: &State, dir: &Path, compression: Compression) -> Result<PathBuf> {
     let (tree, zxid) = (&state.tree, state.zxid);
     let progress = Progress::new("writing", tree.node_count() as u64);
@@ -242,7 +249,8 @@ pub(crate) fn write(state: &State, dir: &Path, compression: Compression) -> Resu
     Ok(writer.finish(Some(digest), Some(zxid))?.path)
 }
 
-/// How many nodes are written between two looks at the progress.
+/// How many nodes are written between progress updates.
 const NODES_PER_STEP: usize = 4096;
-/// What is left under such a name was not finished, and can be removed.
+/// The prefix of temporary directories. Leftovers with this prefix are from unfinished backups, and
+/// can be removed.
 const UNFINISHED_PREFIX: &str = ".quorate-unfinished-";

@@ -1,7 +1,7 @@
-//! A part of a tree, as a tree of its own that any server starts on.
+//! Extracts a subtree as a separate tree from which any server can start.
 //!
-//! It has the nodes from a path on, those above it without their other children, what a server
-//! needs under `/zookeeper`, and the quotas of what it has.
+//! The result contains the subtree, its ancestors without their other children, the nodes under
+//! `/zookeeper` that a server needs, and the quotas of the included nodes.
 
 use crate::backup::snapshot::{State, TREE};
 use anyhow::{Result, ensure};
@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use tree::{Partial, Tree, TreeBuilder};
 use wire::{OwnerKind, validate_path};
 
-/// The state of the nodes from `top` on.
+/// Extracts the state of the subtree at `top`.
 ///
 /// # Errors
 /// If there is no such node.
@@ -46,7 +46,7 @@ pub(crate) fn select(state: &State, top: &str) -> Result<State> {
     Ok(State { tree: builder.finish(*zxid)?, zxid: *zxid, is_exact: *is_exact, partial })
 }
 
-/// The mark for a backup of `top` below a chroot; none if that is the whole tree.
+/// The marker for a partial backup of `top` under a chroot; `None` if that is the whole tree.
 pub(crate) fn partial(chroot: &str, top: &str) -> Option<Partial> {
     let is_whole = chroot.is_empty() && top == "/";
     (!is_whole).then(|| Partial { chroot: chroot.to_owned(), top: top.to_owned() })
@@ -59,12 +59,12 @@ fn sessions_of<'a>(
     tree.sessions().filter(|(session, _)| owners.contains(session))
 }
 
-/// Whether a node is above `top`, `top` itself, or below it. The root's path is empty.
+/// Whether a node is `top`, or an ancestor or descendant of it. The root's path is empty.
 fn is_on_the_way(path: &str, top: &str) -> bool {
     is_below(path, top) || path.is_empty() || is_below(top, path)
 }
 
-/// Whether a path is `top` or below it.
+/// Whether a path is `top` or a descendant of it.
 pub(crate) fn is_below(path: &str, top: &str) -> bool {
     let rest = if top == "/" { Some("") } else { path.strip_prefix(top) };
     rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))

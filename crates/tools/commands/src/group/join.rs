@@ -1,4 +1,5 @@
-//! `quorate ring join`: a member that prints what comes, and sends what is typed.
+//! `quorate ring join`: a group member that prints the messages it receives and sends the lines of
+//! stdin.
 
 use anyhow::{Context, Result, bail};
 use clap::Args;
@@ -9,7 +10,8 @@ use std::path::PathBuf;
 use std::thread;
 use std::time::Duration;
 
-/// Join a group: print messages and changes of the membership, and send the lines of stdin.
+/// Join a group: print its messages and membership changes, and send each line of stdin as a
+/// message.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Each line has one event. `2: text` is a message of member 2. `= 1 2 3` are the members of a new ring,
@@ -18,40 +20,43 @@ others.
 
 The command leaves when stdin ends, and the others have what it had sent.")]
 pub(crate) struct Join {
-    /// The number of this member
+    /// The ID of this member
     #[arg(long, value_name = "ID")]
     me: u64,
-    /// A member and the UDP port at which it hears; once for each, this one included
+    /// A member and the UDP address on which it listens; repeat for every member, including this
+    /// one
     #[arg(long = "member", value_name = "ID=HOST:PORT", required = true, value_parser = member)]
     members: Vec<(u64, SocketAddr)>,
-    /// Hear at this address instead of that of the member
+    /// Listen on this address instead of the one given for this member in --member
     #[arg(long, value_name = "ADDRESS:PORT")]
     bind: Option<SocketAddr>,
-    /// The group's name: groups with different names do not hear each other
+    /// The name of the group; groups with different names ignore each other's traffic
     #[arg(long, value_name = "NAME", default_value = "")]
     group: String,
-    /// Encrypt with the keys in this file, one a line, as `quorate agent keygen` prints them
+    /// Encrypt traffic with the keys in this file, one per line, as printed by `quorate agent
+    /// keygen`
     #[arg(long, value_name = "FILE")]
     keys: Option<PathBuf>,
-    /// Keep what must outlive a crash in this folder, and answer `quorate ring status` there
+    /// Directory for state that must survive a crash, and for the socket that `quorate ring status`
+    /// queries
     #[arg(long, value_name = "DIR")]
     folder: Option<PathBuf>,
-    /// Print a message only when all members have it
+    /// Safe delivery: print a message only after all members have received it
     #[arg(long)]
     safe: bool,
-    /// Do not read stdin, and stay until a signal comes
+    /// Do not read stdin, and stay in the group until terminated by a signal
     #[arg(long)]
     listen: bool,
-    /// Reach all members by one datagram to this multicast address
+    /// Send one datagram to this multicast address to reach all members
     #[arg(long, value_name = "ADDRESS:PORT", conflicts_with = "broadcast")]
     multicast: Option<SocketAddr>,
     /// The network interface for multicast, such as eth0
     #[arg(long, value_name = "NAME", requires = "multicast")]
     interface: Option<String>,
-    /// Reach all members by one datagram to this broadcast address
+    /// Send one datagram to this broadcast address to reach all members
     #[arg(long, value_name = "ADDRESS:PORT")]
     broadcast: Option<SocketAddrV4>,
-    /// After so many milliseconds without its token a ring is broken
+    /// Token timeout: the ring is considered broken after this many milliseconds without the token
     #[arg(long, value_name = "MS", default_value_t = 400)]
     token: u64,
 }
@@ -95,7 +100,7 @@ impl Join {
     }
 }
 
-/// Sends the lines of `input`, and prints what comes, until the member has left.
+/// Sends the lines of `input`, and prints the events received, until the member has left.
 fn talk(
     options: Options,
     guarantee: Guarantee,
@@ -114,7 +119,7 @@ fn talk(
                     eprintln!("quorate: {error}");
                 }
             }
-            let _ = reader.leave(); // the end is told below
+            let _ = reader.leave(); // the outcome is reported below
         })
     });
     for event in &mut events {
@@ -139,7 +144,7 @@ fn list(members: &[NodeId]) -> String {
     members.iter().map(|member| format!(" {}", member.0)).collect()
 }
 
-/// Routers that a multicast datagram may pass, plus one: it stays in the local network.
+/// The multicast TTL. With 1, datagrams cross no router and stay in the local network.
 const HOPS: u32 = 1;
 
 #[cfg(test)]
@@ -157,7 +162,7 @@ mod tests {
         let members = ports.map(|port| port.local_addr().unwrap());
         let shells = [1, 2].map(|id| {
             let members = [1, 2].map(NodeId).into_iter().zip(members);
-            // Each waits so long for the other.
+            // Each member waits this long for the other.
             let token = Duration::from_secs(4);
             let options = Options { token, ..Options::new(NodeId(id), members) };
             thread::spawn(move || {

@@ -1,5 +1,4 @@
-//! Copies a file before it is changed. The copy is synced and read back, so that it can be relied
-//! on.
+//! Backs up a file before it is modified. The copy is fsynced and read back to verify it.
 
 use anyhow::{Context, Result, bail};
 use std::fs::{self, File, OpenOptions};
@@ -10,13 +9,13 @@ use std::path::Path;
 ///
 /// # Errors
 /// If `to` exists, cannot be written, or differs when it is read back. The incomplete copy is then
-/// removed, since it may have taken the last space.
+/// removed, since it may have filled the disk.
 pub(crate) fn back_up(from: &Path, to: &Path) -> Result<()> {
     let context = || format!("backup to {}", to.display());
     let copy = OpenOptions::new().write(true).create_new(true).open(to).with_context(context)?;
     let copied = copy_to(copy, from, to);
     if copied.is_err() {
-        let _ = fs::remove_file(to); // the first error is the one to tell
+        let _ = fs::remove_file(to); // report the first error, not this one
     }
     copied
 }

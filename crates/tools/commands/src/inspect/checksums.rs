@@ -1,10 +1,10 @@
-//! Finds whole transactions with wrong checksums, prints them, and corrects the checksums if asked
-//! to.
+//! Finds complete transactions with wrong checksums, prints them, and corrects the checksums on
+//! request.
 //!
-//! A wrong checksum says that a bit in it or in its record is wrong, but not which one. A record
-//! can be kept if it ends where its length says, holds a transaction that can be decoded, and
-//! follows the one before it. Its content is printed, so that a person can judge it. The digests in
-//! the log show afterwards whether the tree is right (`inspect verify`).
+//! A checksum mismatch shows that a bit in the checksum or in its record is wrong, but not which. A
+//! record can be kept if it ends where its length field says, holds a decodable transaction, and
+//! follows the previous record. Its content is printed so that the operator can review it.
+//! Afterwards the digests in the log show whether the tree is correct (`inspect verify`).
 
 use crate::inspect::Verdict;
 use crate::inspect::backup::back_up;
@@ -23,14 +23,14 @@ use wire::TxnRecord;
 pub(crate) struct Found {
     /// Records with wrong checksums that can be kept.
     pub(crate) wrong: Vec<Wrong>,
-    /// Why the reading ended early, if there was more damage than wrong checksums.
+    /// Why reading stopped early, if there was damage other than wrong checksums.
     stopped: Option<String>,
 }
 
-/// A whole transaction with a wrong checksum.
+/// A complete transaction with a wrong checksum.
 pub(crate) struct Wrong {
     offset: u64,
-    /// The checksum that would be right.
+    /// The correct checksum.
     checksum: u64,
     /// The transaction, as `inspect log` prints it.
     text: String,
@@ -66,7 +66,7 @@ pub(crate) fn find(path: &Path) -> Result<Found> {
                     found.wrong.push(Wrong { offset, checksum, text });
                 }
             }
-            // A record with the right checksum is as it was written.
+            // A record with a correct checksum is unchanged since it was written.
             Err(_) if record.is_sealed => {}
             Err(why) => {
                 let name = path.display();
@@ -78,8 +78,8 @@ pub(crate) fn find(path: &Path) -> Result<Found> {
     Ok(found)
 }
 
-/// Decides whether a record can be the next one of a log. Returns its zxid and its text, or why it
-/// cannot.
+/// Checks whether a record can be the next one in a log. Returns its zxid and its text, or the
+/// reason why not.
 fn judge(record: &Record, last: Option<Zxid>) -> Result<(Zxid, String), String> {
     let txn = TxnRecord::decode(&record.payload)
         .map_err(|error| format!("not only the checksum is wrong: {error}"))?;
@@ -93,11 +93,10 @@ fn judge(record: &Record, last: Option<Zxid>) -> Result<(Zxid, String), String> 
     Ok((zxid, txn_text::line(&txn, Detail::Short)))
 }
 
-/// Corrects the checksums, after a backup.
+/// Backs up the log, and then corrects its checksums.
 ///
 /// # Errors
-/// If no checksum can be corrected although the log is damaged, or a file cannot be read or
-/// written.
+/// If the log is damaged but no checksum can be corrected, or a file cannot be read or written.
 pub(crate) fn fix(path: &Path, backup: &Path, out: &mut dyn Write) -> Result<Verdict> {
     let found = find(path)?;
     if found.wrong.is_empty() {

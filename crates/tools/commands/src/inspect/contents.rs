@@ -8,29 +8,29 @@ use std::path::Path;
 use storage::SnapshotItem;
 use wire::{Acl, OPEN_ACL_ID, StatPersisted};
 
-/// A node, with the sums of all nodes below it.
+/// A node, with totals for its subtree.
 #[derive(Clone, Debug)]
 pub(crate) struct Node {
-    /// The whole path; that of the root is "/".
+    /// The full path. The root's path is "/".
     pub(crate) path: String,
-    /// The number of names in the path.
+    /// The number of components in the path.
     pub(crate) depth: usize,
-    /// The bytes of data in the node and in all nodes below it.
+    /// The bytes of data in the node and its descendants.
     pub(crate) bytes: u64,
-    /// The number of nodes below it.
+    /// The number of descendants.
     pub(crate) descendants: u64,
     /// The stat, for exact comparison.
     pub(crate) stat: StatPersisted,
-    /// A hash of the data and the access list. It can only be compared within this process.
+    /// A hash of the data. Hashes are comparable only within this process.
     pub(crate) data: u64,
-    /// A hash of the access list.
+    /// A hash of the ACL.
     pub(crate) acl: u64,
 }
 
 /// All nodes of a snapshot by path.
 #[derive(Debug)]
 pub(crate) struct Contents {
-    /// The nodes, ordered by the names in their paths, so that parents come first.
+    /// The nodes, sorted by path component, so that parents precede their children.
     pub(crate) nodes: Vec<Node>,
 }
 
@@ -65,7 +65,7 @@ impl Contents {
         Ok(Contents { nodes })
     }
 
-    /// The node `path` and all nodes below it.
+    /// The node `path` and its descendants.
     pub(crate) fn subtree(&self, path: &str) -> Option<&[Node]> {
         let at = self.nodes.iter().position(|node| node.path == path)?;
         let size = 1 + usize::try_from(self.nodes[at].descendants).ok()?;
@@ -73,9 +73,9 @@ impl Contents {
     }
 }
 
-/// Adds to each node the sums of those below it. Parents come first.
+/// Adds the totals of its descendants to each node. Parents must precede their children.
 fn add_up(nodes: &mut [Node]) {
-    // The indexes of the present node's ancestors, by depth.
+    // The indexes of the current node's ancestors, by depth.
     let mut ancestors: Vec<usize> = Vec::new();
     for at in 0..nodes.len() {
         ancestors.truncate(nodes[at].depth);

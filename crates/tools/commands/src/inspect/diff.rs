@@ -11,20 +11,21 @@ use std::cmp::Ordering;
 use std::io::Write;
 use std::path::PathBuf;
 
-/// Compare two snapshots, or two logs or directories of logs: exit code 1 if anything is listed.
+/// Compare two snapshots, or two logs or log directories; exits with 1 if any difference is listed.
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
     #[arg(value_name = "LEFT")]
     left: PathBuf,
     #[arg(value_name = "RIGHT")]
     right: PathBuf,
-    /// Of snapshots: list nodes whose data, with all below them, differs by more bytes than this
+    /// For snapshots: list znodes whose data size, including descendants, differs by more than this
+    /// many bytes
     #[arg(long, short, default_value_t = 0, value_name = "N")]
     bytes: u64,
-    /// Of snapshots: list nodes whose number of descendants differs by more than this
+    /// For snapshots: list znodes whose number of descendants differs by more than this
     #[arg(long, short, default_value_t = 0, value_name = "N")]
     nodes: u64,
-    /// Of snapshots: also list nodes of the same size that differ in data, access list or stat
+    /// For snapshots: also list znodes of the same size that differ in data, ACL or stat
     #[arg(long)]
     exact: bool,
 }

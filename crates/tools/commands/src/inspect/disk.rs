@@ -1,8 +1,8 @@
-//! The disk as inspections see it: it cannot be written, and one file can be shown as if it were
-//! alone in its directory.
+//! The view of the disk that inspections use. It is read-only by default, and can present one file
+//! as if it were alone in its directory.
 //!
-//! Guarantee: through a disk made by [`Inspected::read_only`] no file is changed, whatever the code
-//! above it does. Every operation that writes returns an error.
+//! Invariant: a disk created by [`Inspected::read_only`] never modifies a file, whatever the
+//! calling code does. Every write operation returns an error.
 
 use crate::inspect::progress::Progress;
 use std::io;
@@ -14,14 +14,14 @@ use storage::{Disk, DiskFile, Entry, StdDisk, StdFile};
 #[derive(Clone, Debug)]
 pub(crate) struct Inspected {
     is_writable: bool,
-    /// The only file that a listing shows, under the name of a log.
+    /// If set, the only file that a listing shows. It is listed under a log file name.
     only: Option<Arc<Only>>,
 }
 
 #[derive(Debug)]
 struct Only {
     path: PathBuf,
-    /// The name in the listing: the file's own one if that is the name of a log.
+    /// The name in the listing: the file's own name, if that is a valid log file name.
     name: String,
 }
 
@@ -34,12 +34,12 @@ pub(crate) struct InspectedFile {
 }
 
 impl Inspected {
-    /// All files, for reading.
+    /// A read-only view of all files.
     pub(crate) fn read_only() -> Inspected {
         Inspected { is_writable: false, only: None }
     }
 
-    /// One log file with any name, and the directory in which it is listed.
+    /// A view of a single log file with any name. Also returns the directory in which it is listed.
     pub(crate) fn one_log(path: &Path) -> (Inspected, PathBuf) {
         let own = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
         let is_log = own

@@ -1,8 +1,9 @@
-//! `inspect journal`: the records of a journal, as engines other than ZooKeeper's keep one.
+//! `inspect journal`: prints the records of a journal, the log format of the engines other than
+//! ZAB.
 //!
-//! It reads a journal as a member does when it starts, but writes nothing. So what it calls good is
-//! what a member starts on. `repair` only cuts a torn tail, which a start does as well, and copies
-//! the file before.
+//! It reads a journal as a member does at startup, but writes nothing, so a member can start from
+//! any journal that it reports as good. `repair` only truncates a torn tail, as startup also does,
+//! and backs up the file first.
 
 use crate::inspect::Verdict;
 use crate::inspect::backup::back_up;
@@ -19,19 +20,20 @@ use std::path::PathBuf;
 use storage::journal::{Checkpoint, Item, MAGIC, Record, Survey, TornTail, read_journal};
 use storage::{Disk, DiskFile};
 
-/// Print the records of a journal, or check it, or sum it up.
+/// Print, check or summarize the records of a journal.
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
-    /// The directory of its segments
+    /// The directory that contains the journal's segments
     #[arg(value_name = "DIR")]
     path: PathBuf,
-    /// No records, only whether a member would start on it
+    /// Print no records; only check whether a member could start from the journal
     #[arg(long, conflicts_with = "summary")]
     check: bool,
-    /// All data of each transaction, and its digest
+    /// Print the full data and the digest of each transaction
     #[arg(long, short, conflicts_with_all = ["check", "summary"])]
     verbose: bool,
-    /// No records, but how many of which kind, and what they amount to
+    /// Print no records; only the number and total size of the records of each kind, and the
+    /// resulting state
     #[arg(long)]
     summary: bool,
 }
@@ -44,7 +46,7 @@ pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> Result<Verdict>
     let read = read_journal(&Inspected::read_only(), path, None, |item| {
         let sum: &mut (u64, u64) = sums.entry(item.record.name()).or_default();
         *sum = (sum.0 + 1, sum.1 + item.size);
-        // A segment repeats some records of earlier ones, which were counted there.
+        // A segment repeats some records of earlier segments, where they were already counted.
         let meaning = if item.is_repeated {
             slots.repeat(&item.record, detail)
         } else {
@@ -147,7 +149,7 @@ fn describe(torn: &TornTail) -> String {
     )
 }
 
-/// Whether the file begins as a segment of a journal does.
+/// Whether the file starts with the magic number of a journal segment.
 pub(crate) fn is_segment(path: &Path) -> Result<bool> {
     let mut start = Vec::new();
     let name = || path.display().to_string();
@@ -155,11 +157,12 @@ pub(crate) fn is_segment(path: &Path) -> Result<bool> {
     Ok(start == MAGIC)
 }
 
-/// Says what is wrong with the journal that a segment belongs to. Cuts the torn tail if there is a
-/// path for a backup.
+/// Reports damage in the journal that the segment `path` belongs to. Truncates a torn tail if a
+/// `backup` path is given.
 ///
 /// # Errors
-/// If the journal is damaged, or the torn file is another one. Then nothing was changed.
+/// If the journal is corrupt, or the torn tail is in a different segment. Nothing is modified in
+/// either case.
 pub(crate) fn repair(path: &Path, backup: Option<&Path>, out: &mut dyn Write) -> Result<Verdict> {
     let parent = path.parent().filter(|dir| !dir.as_os_str().is_empty());
     let dir = parent.unwrap_or(Path::new("."));

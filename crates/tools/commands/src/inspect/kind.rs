@@ -1,4 +1,5 @@
-//! Finds out what a file is by its first bytes. Names prove nothing, since operators rename files.
+//! Detects the type of a file from its first bytes. File names are unreliable, since operators
+//! rename files.
 
 use anyhow::{Context, Result, bail};
 use std::fs::File;
@@ -6,7 +7,7 @@ use std::io::Read;
 use std::path::Path;
 use storage::Compression;
 
-/// What a path leads to.
+/// The type of the file or directory at a path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
     /// A transaction log.
@@ -18,10 +19,10 @@ pub(crate) enum Kind {
 }
 
 impl Kind {
-    /// Finds out what a path leads to.
+    /// Detects the type of `path`.
     ///
     /// # Errors
-    /// If the path cannot be read, or leads to something else.
+    /// If the path cannot be read, or is not a log, a snapshot or a directory.
     pub(crate) fn of(path: &Path) -> Result<Kind> {
         let name = || path.display().to_string();
         if std::fs::metadata(path).with_context(name)?.is_dir() {

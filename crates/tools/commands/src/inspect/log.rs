@@ -1,7 +1,7 @@
 //! `inspect log`: prints the records of one log, or of all logs in a directory.
 //!
-//! It stops where a server would refuse to read on. Unusual records that are no damage are reported
-//! on stderr.
+//! It stops where a server would refuse to continue. Anomalies that are not damage are reported on
+//! stderr.
 
 use crate::inspect::disk::Inspected;
 use crate::inspect::records::Records;
@@ -19,16 +19,17 @@ use wire::TxnRecord;
 /// Print the transactions of a log, or of all logs in a directory.
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
-    /// A log file, or a directory of them, or one with a version-2
+    /// A log file, a directory of logs, or a directory that contains version-2
     #[arg(value_name = "FILE | DIR")]
     path: PathBuf,
-    /// All data of each transaction, and its digest
+    /// Print the full data and the digest of each transaction
     #[arg(long, short)]
     verbose: bool,
-    /// One JSON object per transaction and line, with data in base64
+    /// Print one JSON object per line for each transaction, with data in base64
     #[arg(long, conflicts_with = "verbose")]
     json: bool,
-    /// Also what follows damage, as far as it has a record's length and end; of one file
+    /// Also print the records after damage, as long as their length fields and end markers are
+    /// intact; for a single file only
     #[arg(long, conflicts_with = "json")]
     past_damage: bool,
 }
@@ -86,7 +87,7 @@ fn print(
     Ok(())
 }
 
-/// Prints what follows the damage, as far as the lengths of the records lead.
+/// Prints the records after the damage, for as long as their length fields can be followed.
 fn print_past(arguments: &Arguments, offset: u64, out: &mut dyn Write) -> Result<()> {
     if !arguments.path.is_file() {
         bail!("--past-damage takes one file: lengths lead from record to record within it");
@@ -124,7 +125,7 @@ pub(crate) fn open(path: &Path) -> Result<(Inspected, LogReader<Inspected>)> {
     Ok((disk, reader))
 }
 
-/// Calls `visit` with every record. Reports on stderr what is unusual.
+/// Calls `visit` with every record. Reports anomalies on stderr.
 ///
 /// # Errors
 /// If the log is damaged, or `visit` fails.
@@ -166,7 +167,7 @@ pub(crate) fn reading(tail: Tail) -> ReadOptions {
     ReadOptions { record_size_max: i32::MAX as usize, tail, refuse_gaps: false }
 }
 
-/// Whether a finding is damage. Zxids that are not in order are none.
+/// Whether a finding counts as damage. Out-of-order zxids do not.
 pub(crate) fn verdict_of(finding: &Finding) -> Option<Verdict> {
     match finding {
         Finding::TornTail { .. } | Finding::TornMiddle { .. } | Finding::Gap { .. } => {
@@ -176,7 +177,7 @@ pub(crate) fn verdict_of(finding: &Finding) -> Option<Verdict> {
     }
 }
 
-/// A finding as text for a person.
+/// Describes a finding for the operator.
 pub(crate) fn describe(disk: &Inspected, finding: &Finding) -> String {
     let name = |path| disk.real_path(path).display();
     match finding {

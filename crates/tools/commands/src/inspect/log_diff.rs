@@ -1,7 +1,8 @@
-//! `inspect diff` of logs: lists transactions that only one of them has, and those that differ.
+//! `inspect diff` for logs: lists the transactions that are only on one side, and those that
+//! differ.
 //!
-//! Members of an ensemble have the same transaction under each zxid. If they do not, they have
-//! diverged. Both sides, each a log or a directory of logs, are read at the same time, by zxid.
+//! All members of an ensemble have the same transaction for each zxid, unless they have diverged.
+//! Each side is a log or a directory of logs, and the two are read in lockstep by zxid.
 
 use crate::inspect::Verdict;
 use crate::inspect::disk::Inspected;
@@ -14,7 +15,7 @@ use std::path::Path;
 use storage::LogReader;
 use wire::TxnRecord;
 
-/// One side of the comparison, and its present record.
+/// One side of the comparison, and its current record.
 struct Side {
     disk: Inspected,
     reader: LogReader<Inspected>,
@@ -22,7 +23,7 @@ struct Side {
     at: Option<(i64, Vec<u8>)>,
 }
 
-/// The number of transactions by the result of their comparison.
+/// Transaction counts by comparison result.
 #[derive(Debug, Default)]
 struct Counts {
     alike: u64,
@@ -88,7 +89,7 @@ impl Side {
         Ok(())
     }
 
-    /// The present record as text.
+    /// The current record as text.
     fn line(&self, detail: Detail) -> Result<String> {
         let (zxid, payload) = self.at.as_ref().context("a side that has ended has no line")?;
         let txn = TxnRecord::decode(payload);

@@ -1,5 +1,5 @@
-//! `inspect summary` of logs: counts transactions by type and by session, gives their times, and
-//! sums up the changes to each node and all below it.
+//! `inspect summary` for logs: counts transactions by type, counts sessions, prints the time range,
+//! and totals the changes to each subtree.
 
 use crate::inspect::{Verdict, log, txn_text};
 use anyhow::Result;
@@ -9,7 +9,7 @@ use std::io::Write;
 use std::path::Path;
 use wire::{Txn, TxnRecord};
 
-/// The counts.
+/// The totals of a log.
 #[derive(Debug, Default)]
 struct Sums {
     count: u64,
@@ -19,7 +19,7 @@ struct Sums {
     sessions: BTreeSet<i64>,
     /// The transactions by type. The parts of a multi are counted in addition to it.
     types: BTreeMap<&'static str, Sum>,
-    /// For each path, the changes to its node and to all nodes below it. The root's path is "/".
+    /// For each path, the changes to that node and its descendants. The root's path is "/".
     paths: BTreeMap<String, Sum>,
 }
 
@@ -36,10 +36,10 @@ impl Sum {
     }
 }
 
-/// Sums up a log, or all logs of a directory, and prints the nodes from `node` on.
+/// Summarizes a log, or all logs in a directory, and prints the totals for the subtree at `node`.
 ///
 /// # Errors
-/// If the log is damaged, or no transaction changes `node` or a node below it.
+/// If the log is damaged.
 pub(crate) fn run(path: &Path, node: &str, depth: usize, out: &mut dyn Write) -> Result<Verdict> {
     let mut sums = Sums::default();
     let verdict = log::each(path, |record, _| {
@@ -71,8 +71,8 @@ impl Sums {
             Txn::CloseSession { paths: Some(paths) } => {
                 paths.iter().for_each(|path| self.add_path(&path, 0));
             }
-            // The log of a failed multi also has the parts before the failed one, although they
-            // were not applied.
+            // The record of a failed multi also contains the operations before the failed one,
+            // although they were not applied.
             Txn::Multi(multi) if multi.iter().any(|(_, part)| matches!(part, Txn::Error(_))) => {
                 self.types.entry("error in multi").or_default().add(0);
             }

@@ -1,26 +1,26 @@
 //! The export format of `ncdu`: nested arrays, in which the first element of a directory is its own
 //! entry.
 //!
-//! Nodes are written as they come, parents first, so only the path of the last one is kept in
-//! memory. Source: "Ncdu Export File Format", version 1.0, on the site of ncdu's author.
+//! Nodes are streamed, parents first, so only the path of the last node is kept in memory. Source:
+//! "Ncdu Export File Format", version 1.0, on the site of ncdu's author.
 
 use anyhow::Result;
 use serde_json::json;
 use std::io::Write;
 
-/// A file that is being written.
+/// A writer of an ncdu export.
 pub(crate) struct Ncdu<'a> {
     out: &'a mut dyn Write,
-    /// The last node. It is written when the next one comes, since only that shows whether it has
+    /// The last node. It is held back until the next node is added, which shows whether it has
     /// children.
     held: Option<(String, usize)>,
-    /// The arrays that are open, by their paths.
+    /// The paths of the nodes whose arrays are still open.
     open: Vec<String>,
     /// The number of nodes that were written.
     count: u64,
 }
 
-/// The number at which ZooKeeper's toolkit begins to count.
+/// The first inode number, the same as in ZooKeeper's toolkit.
 const FIRST_INODE: u64 = 1001;
 
 impl<'a> Ncdu<'a> {

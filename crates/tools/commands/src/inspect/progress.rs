@@ -1,16 +1,17 @@
-//! Shows the progress on large files: percentages on stderr, if that is a terminal.
+//! Shows progress through large files as percentages on stderr, if stderr is a terminal.
 //!
-//! The bytes are counted where files are read, so every command has this without code of its own.
+//! The bytes are counted in the layer that reads files, so every command gets progress without code
+//! of its own.
 
 use std::io::{IsTerminal, stderr};
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Smaller files are read before a person would ask.
+/// Smaller files are read too quickly to need progress.
 const SIZE_MIN_BYTES: u64 = 64 << 20;
-/// A line is written each time that so many more percent are done.
+/// The number of percentage points between progress lines.
 const STEP: u64 = 5;
 
-/// How much of one file was read.
+/// How much of one file has been read.
 #[derive(Debug)]
 pub(crate) struct Progress {
     name: String,
@@ -21,7 +22,7 @@ pub(crate) struct Progress {
 }
 
 impl Progress {
-    /// The progress on a file of this size.
+    /// Starts tracking a file of `size` bytes.
     pub(crate) fn new(name: String, size: u64) -> Progress {
         Progress::shown(name, size, stderr().is_terminal())
     }
@@ -31,7 +32,7 @@ impl Progress {
         Progress { name, size, told: AtomicU64::new(0), is_shown }
     }
 
-    /// The file was read up to `position`.
+    /// Records that the file has been read up to `position`.
     pub(crate) fn reached(&self, position: u64) {
         if let Some(percent) = self.to_tell(position) {
             eprintln!("{}: {percent}%", self.name);

@@ -1,16 +1,16 @@
-//! Reads the records of a log even if their checksums are wrong. Printing what follows damage, and
-//! correcting checksums, need that.
+//! Reads the records of a log even if their checksums are wrong. This is needed to print records
+//! after damage, and to correct checksums.
 //!
-//! The server's reader stops at the first wrong checksum, and so do all other commands. This one
-//! follows the lengths of the records, as ZooKeeper's toolkit does, and ends where they lead to no
-//! record.
+//! The server's reader stops at the first wrong checksum, and so do all other commands. This reader
+//! follows the records' length fields, as ZooKeeper's toolkit does, and stops when they no longer
+//! lead to a record.
 
 use crate::inspect::disk::{Inspected, InspectedFile};
 use anyhow::{Context, Result};
 use std::path::{Path, PathBuf};
 use storage::{Disk, DiskFile, record_checksum};
 
-/// The records of one file, one after the other.
+/// A sequential reader of the records in one file.
 #[derive(Debug)]
 pub(crate) struct Records {
     path: PathBuf,
@@ -19,20 +19,20 @@ pub(crate) struct Records {
     len: u64,
 }
 
-/// Bytes that have the length and the end of a record.
+/// Bytes that are framed like a record, with a valid length field and end marker.
 #[derive(Debug)]
 pub(crate) struct Record {
     /// The position of the record in the file. The checksum is its first field.
     pub(crate) offset: u64,
     pub(crate) payload: Vec<u8>,
-    /// The checksum that is right for the payload.
+    /// The correct checksum of the payload.
     pub(crate) checksum: u64,
-    /// Whether the file has this checksum.
+    /// Whether the checksum stored in the file matches.
     pub(crate) is_sealed: bool,
 }
 
 impl Records {
-    /// The records from `offset` on, where one must begin.
+    /// Starts reading at `offset`, which must be the start of a record.
     ///
     /// # Errors
     /// If the file cannot be read.
@@ -50,7 +50,7 @@ impl Records {
         self.position
     }
 
-    /// The next record; `None` if the next bytes do not have the length and the end of one.
+    /// Reads the next record; `None` if the next bytes lack a valid length field or end marker.
     ///
     /// # Errors
     /// If the file cannot be read.
@@ -66,7 +66,7 @@ impl Records {
         if length == 0 || length >= self.len.saturating_sub(start) {
             return Ok(None);
         }
-        // The length is an i32, and was compared with the size of the file.
+        // The length fits in an i32, and was checked against the file size.
         let mut payload = vec![0; length as usize + 1];
         if !self.read(start, &mut payload)? || payload.pop() != Some(TRAILER) {
             return Ok(None);
@@ -77,7 +77,7 @@ impl Records {
         Ok(Some(Record { offset, payload, checksum, is_sealed: checksum == in_file }))
     }
 
-    /// Fills the buffer. Returns false if the file ends before.
+    /// Fills the buffer. Returns false if the file ends first.
     fn read(&self, at: u64, buffer: &mut [u8]) -> Result<bool> {
         let mut have = 0;
         while have < buffer.len() {
@@ -91,7 +91,7 @@ impl Records {
     }
 }
 
-/// The checksum, a long, and the length, an int.
+/// The size of the checksum (a long) and the length (an int).
 const PREFIX_SIZE: usize = 12;
 /// The last byte of every record.
 const TRAILER: u8 = b'B';

@@ -1,9 +1,10 @@
-//! `inspect repair`: says where a log is damaged, and repairs it in one of three ways, after a
-//! backup.
+//! `inspect repair`: reports where a log is damaged, and repairs it by one of three methods after
+//! making a backup.
 //!
-//! Guarantee: nothing is written without a flag that names a way. With one, the whole file is first
-//! copied, synced and read back, and only then changed. Whole records after the damage may have
-//! been acknowledged to clients, so removing them needs a flag of its own, or a zxid.
+//! Invariant: nothing is written without a flag that selects a method. With such a flag, the whole
+//! file is copied, fsynced and read back before it is modified. Complete records after the damage
+//! may have been acknowledged to clients, so removing them requires an additional flag or an
+//! explicit zxid.
 
 use crate::inspect::backup::back_up;
 use crate::inspect::disk::Inspected;
@@ -15,31 +16,33 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use storage::{Error, Finding, LogReader, Tail, list_logs, list_snapshots, truncate_log};
 
-/// Say where a log is damaged; with a flag and a backup, mend it.
+/// Report where a log is damaged; given a repair flag and a backup path, repair it.
 #[derive(Debug, Args)]
 #[command(group = clap::ArgGroup::new("way").requires("backup_to"))]
 pub(crate) struct Arguments {
-    /// The log; no server may be running on it
+    /// The log file; it must not be in use by a running server
     #[arg(value_name = "FILE")]
     path: PathBuf,
-    /// Cut the file after its last good record
+    /// Truncate the file after its last good record
     #[arg(long, group = "way")]
     cut: bool,
-    /// Cut the file after this transaction, which must be in it: 0x and hexadecimal, or decimal
+    /// Truncate the file after this transaction, which must be in the file; hexadecimal with 0x, or
+    /// decimal
     #[arg(long, group = "way", value_name = "ZXID", value_parser = zxid)]
     chop: Option<Zxid>,
-    /// Write right checksums where whole transactions have wrong ones, and take what they hold
+    /// Rewrite the wrong checksums of complete transactions, accepting their contents as they are
     #[arg(long, group = "way")]
     fix_checksums: bool,
-    /// Where the file is copied before it is changed; must not exist
+    /// Copy the file to this path before modifying it; the path must not exist
     #[arg(long, value_name = "PATH")]
     backup_to: Option<PathBuf>,
-    /// Cut even if whole records follow the damage: they may have been acknowledged to clients
+    /// Truncate even if complete records follow the damage; they may have been acknowledged to
+    /// clients
     #[arg(long, requires = "cut")]
     lose_records: bool,
 }
 
-/// Reads a zxid as ZooKeeper's toolkit does.
+/// Parses a zxid as ZooKeeper's toolkit does.
 fn zxid(text: &str) -> Result<Zxid, String> {
     let digits = text.strip_prefix("0x").or_else(|| text.strip_prefix("0X"));
     let parsed = match digits {
@@ -54,7 +57,8 @@ pub(crate) struct Wound {
     /// The last good record before the damage.
     after: Option<Zxid>,
     pub(crate) text: String,
-    /// Whether a crash cannot have caused the damage. Good records may then follow it.
+    /// Whether the damage cannot have been caused by a crash. In that case good records may follow
+    /// it.
     is_inside: bool,
 }
 
@@ -80,7 +84,7 @@ pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> Result<Verdict>
     bail!("--backup-to alone changes nothing: --cut, --chop or --fix-checksums says what to do");
 }
 
-/// Prints what is wrong, and what can be done.
+/// Prints the damage and the available repairs.
 fn tell(path: &Path, out: &mut dyn Write) -> Result<Verdict> {
     let Some(wound) = examine(path)? else { return nothing(path, out) };
     writeln!(out, "{}", wound.text)?;
@@ -134,7 +138,7 @@ fn chop(path: &Path, zxid: Zxid, backup: &Path, out: &mut dyn Write) -> Result<V
     cut_after(path, zxid, backup, out)
 }
 
-/// The number of good records after `zxid`; `None` if `zxid` itself is not a good one.
+/// The number of good records after `zxid`; `None` if there is no good record with that zxid.
 fn count_behind(path: &Path, zxid: Zxid) -> Result<Option<u64>> {
     let (disk, dir) = Inspected::one_log(path);
     let mut reader = LogReader::open(disk, &dir, Zxid::ZERO, log::reading(Tail::Closed))?;
@@ -170,7 +174,7 @@ fn cut_after(path: &Path, after: Zxid, backup: &Path, out: &mut dyn Write) -> Re
     Ok(Verdict::Good)
 }
 
-/// Reads the log as a server does. Returns where the server would stop.
+/// Reads the log as a server does. Returns the damage at which the server would stop, if any.
 pub(crate) fn examine(path: &Path) -> Result<Option<Wound>> {
     let (disk, dir) = Inspected::one_log(path);
     let mut reader = LogReader::open(disk.clone(), &dir, Zxid::ZERO, log::reading(Tail::Closed))?;

@@ -1,8 +1,9 @@
-//! Explains the records of an engine with slots: terms, kinds, transactions and bases.
+//! Decodes the journal records of a slot-based engine for display: terms, kinds, transactions and
+//! bases.
 //!
-//! A journal does not say which engine has written it: [`Votes`] recognises that of Paxos, and
-//! explains it. A record that cannot be read as a slot or a base is shown by its size. Source:
-//! `docs/internals/journal.md`.
+//! A journal does not record which engine wrote it. [`Votes`] recognizes and decodes a Paxos
+//! journal. A record that cannot be decoded as a slot or a base is shown by its size.
+//! Source: `docs/internals/journal.md`.
 
 use crate::inspect::txn_text::{self, Detail};
 use crate::inspect::votes::{self, Votes};
@@ -12,16 +13,16 @@ use storage::journal::{Checkpoint, Record};
 use wire::quorum::OrderedRequest;
 use wire::{OpCode, TxnRecord};
 
-/// Reads records in their order, and counts them.
+/// Decodes records in order, and counts them.
 #[derive(Debug, Default)]
 pub(crate) struct Slots {
-    /// The index of the last entry, or of the base before the first one.
+    /// The index of the last entry, or of the base if there is no entry yet.
     last: Zxid,
     sums: Sums,
     votes: Votes,
 }
 
-/// Counts of the slots, with those that were cut later.
+/// Slot counts, including slots that were later truncated.
 #[derive(Debug, Default)]
 struct Sums {
     empty: u64,
@@ -32,7 +33,7 @@ struct Sums {
 }
 
 impl Slots {
-    /// The meaning of a record; `None` if it does not belong to an engine with slots.
+    /// Describes a record; `None` if it does not belong to a slot-based engine.
     pub(crate) fn read(&mut self, record: &Record<'_>, detail: Detail) -> Option<String> {
         if let Some(meaning) = self.votes.read(record, detail) {
             return Some(meaning);
@@ -65,18 +66,18 @@ impl Slots {
         }
     }
 
-    /// The meaning of a record that a segment repeats, and that was counted before.
+    /// Describes a record that a segment repeats, without counting it again.
     pub(crate) fn repeat(&mut self, record: &Record<'_>, detail: Detail) -> Option<String> {
         self.votes.note(record);
         Slots::default().read(record, detail)
     }
 
-    /// How many entries hold nothing that their engine could read.
+    /// How many entries their engine would be unable to decode.
     pub(crate) fn unreadable(&self) -> u64 {
         self.votes.unreadable()
     }
 
-    /// The counts as lines; empty if there was no slot. `member` is the one whose journal it is.
+    /// Formats the counts as lines; empty if there were no slots. `member` is the journal's owner.
     pub(crate) fn summary(&self, member: NodeId) -> Vec<String> {
         let votes = self.votes.summary(member);
         if !votes.is_empty() {
@@ -106,7 +107,7 @@ impl Sums {
     }
 }
 
-/// Where the log begins, if this checkpoint belongs to an engine with slots.
+/// Describes where the log begins, if this checkpoint belongs to a slot-based engine.
 pub(crate) fn base_of(checkpoint: &Checkpoint) -> Option<String> {
     Base::decode(checkpoint.at.0.cast_unsigned(), &checkpoint.state).map(|base| base_line(&base))
 }
@@ -125,7 +126,7 @@ fn slot_line(slot: &Slot, detail: Detail) -> String {
     format!("{index}, term {period}, {what}")
 }
 
-/// What the service has proposed, for the order's position `at`.
+/// Describes the item that the service proposed at position `at` of the order.
 pub(crate) fn item_line(at: Zxid, item: &[u8], detail: Detail) -> String {
     match TxnRecord::decode(item) {
         Ok(txn) if txn.header.zxid == at.0 => txn_text::line(&txn, detail),
@@ -136,7 +137,8 @@ pub(crate) fn item_line(at: Zxid, item: &[u8], detail: Detail) -> String {
     }
 }
 
-/// An engine without a leader orders requests. What one does, its members find out when it is delivered.
+/// Describes an ordered request. A leaderless engine orders requests instead of transactions, and
+/// each member computes a request's effect on delivery.
 fn request_line(at: Zxid, item: &[u8]) -> Option<String> {
     let (request, _) = OrderedRequest::decode(item).ok()?;
     let OrderedRequest { member, session_id, cxid, op, body, .. } = request;

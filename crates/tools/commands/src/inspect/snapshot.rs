@@ -1,8 +1,8 @@
-//! `inspect snapshot`: prints the nodes and sessions of a snapshot, in the form of ZooKeeper's
+//! `inspect snapshot`: prints the nodes and sessions of a snapshot, in the format of ZooKeeper's
 //! `SnapshotFormatter`.
 //!
-//! The file is read twice. The first pass checks all checksums, so that nothing is printed of a
-//! file that a server would refuse.
+//! The file is read twice. The first pass verifies all checksums, so that nothing is printed from a
+//! file that a server would reject.
 
 use crate::inspect::Verdict;
 use crate::inspect::disk::Inspected;
@@ -19,21 +19,21 @@ use std::path::{Path, PathBuf};
 use storage::{Compression, SnapshotItem, SnapshotReader, SnapshotTrailer};
 use wire::{NodeRecord, OwnerKind, OwnerRules};
 
-/// Print the nodes and sessions of a snapshot: plain, gzip or snappy.
+/// Print the znodes and sessions of a snapshot: uncompressed, gzip or snappy.
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
-    /// The snapshot
+    /// The snapshot file
     #[arg(value_name = "FILE")]
     path: PathBuf,
-    /// The data of each node in base64, in place of its length
+    /// Print the data of each znode in base64, instead of its length
     #[arg(long, short)]
     data: bool,
-    /// Nodes and sizes as ncdu reads them: `ncdu -f`
+    /// Print znodes and their sizes in ncdu's JSON export format, for `ncdu -f`
     #[arg(long, conflicts_with = "data")]
     json: bool,
 }
 
-/// The counts of a good snapshot.
+/// The statistics of a valid snapshot.
 #[derive(Debug, Default)]
 pub(crate) struct Census {
     /// The number of nodes. The root counts once.
@@ -49,20 +49,20 @@ pub(crate) struct Census {
 }
 
 impl Census {
-    /// The last zxid that was applied when the snapshot was complete. If the file does not say
-    /// that, it is taken from the name, or else from the nodes.
+    /// The last zxid that had been applied when the snapshot was completed. If the file does not
+    /// record it, it is taken from the file name, or else from the nodes.
     pub(crate) fn last_zxid(&self, path: &Path) -> Zxid {
         self.trailer.last_zxid.or_else(|| zxid_by_name(path)).unwrap_or(self.latest)
     }
 }
 
-/// The last zxid that was applied when the snapshot was begun, from the file's name.
+/// The last zxid that had been applied when the snapshot was started, parsed from the file name.
 pub(crate) fn zxid_by_name(path: &Path) -> Option<Zxid> {
     let name = path.file_name()?.to_str()?.strip_prefix("snapshot.")?;
     i64::from_str_radix(name.split('.').next()?, 16).ok().map(Zxid)
 }
 
-/// Tells the sessions that own nodes from the marks of nodes with a time to live.
+/// The rules that distinguish the session ids of ephemeral nodes from the markers of TTL nodes.
 pub(crate) const OWNERS: OwnerRules = OwnerRules { extended_types: true, emulate_353_ttl: false };
 
 pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> Result<Verdict> {
@@ -115,11 +115,11 @@ pub(crate) fn census(path: &Path) -> Result<Census> {
     Ok(census)
 }
 
-/// Opens a snapshot with any name. Its first bytes say how it is compressed.
+/// Opens a snapshot, whatever its file name. The compression is detected from its first bytes.
 pub(crate) fn open(path: &Path) -> Result<SnapshotReader<Inspected>> {
     let compression = match Kind::of(path)? {
         Kind::Snapshot(compression) => compression,
-        // The reader of snapshots will say what is wrong with the file.
+        // The snapshot reader will report what is wrong with the file.
         Kind::Log | Kind::Directory => Compression::None,
     };
     Ok(SnapshotReader::open(&Inspected::read_only(), path, compression)?)

@@ -1,5 +1,5 @@
-//! `inspect summary`: for a snapshot, the nodes and bytes below each node that has children; for
-//! logs, what they change.
+//! `inspect summary`: for a snapshot, the number of nodes and bytes under each node that has
+//! children; for logs, the changes that they contain.
 
 use crate::inspect::contents::Contents;
 use crate::inspect::kind::Kind;
@@ -9,17 +9,17 @@ use clap::Args;
 use std::io::Write;
 use std::path::PathBuf;
 
-/// Sum up a snapshot (descendants and bytes of data, for every node that has children) or logs
-/// (transactions by type, and changes to each node and all below it).
+/// Summarize a snapshot (descendants and data size of every znode that has children) or logs
+/// (transactions by type, and changes per subtree).
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
     /// A snapshot, a log, or a directory of logs
     #[arg(value_name = "FILE | DIR")]
     path: PathBuf,
-    /// Where to begin
+    /// The root of the subtree to summarize
     #[arg(long, default_value = "/", value_name = "PATH")]
     node: String,
-    /// How deep to go below it; 0 for no limit
+    /// Maximum depth below that znode; 0 for no limit
     #[arg(long, default_value_t = 0, value_name = "N")]
     depth: usize,
 }

@@ -1,4 +1,4 @@
-//! Inspections of the reference's files, whole, torn and flipped.
+//! Tests of `inspect` on files written by ZooKeeper: intact, torn, and with flipped bits.
 
 mod journal;
 mod repair;
@@ -15,7 +15,7 @@ struct Cli {
     arguments: Arguments,
 }
 
-/// Runs a command line; gives its verdict, or the error's text, and what it printed.
+/// Runs a command line. Returns its verdict or error text, and its output.
 fn inspect(words: &[&str]) -> (Result<Verdict, String>, String) {
     let cli = Cli::try_parse_from(std::iter::once("inspect").chain(words.iter().copied())).unwrap();
     let mut out = Vec::new();
@@ -37,7 +37,7 @@ fn text(path: &Path) -> &str {
     path.to_str().unwrap()
 }
 
-/// A server's directory of the reference's files.
+/// Creates a data directory from files written by ZooKeeper.
 fn data_dir() -> tempfile::TempDir {
     let dir = tempfile::tempdir().unwrap();
     let inner = dir.path().join("version-2");
@@ -256,7 +256,7 @@ fn a_summary_of_logs_counts_types_and_changes() {
     ] {
         assert!(out.contains(line), "{line}: {out}");
     }
-    // What a multi that failed would have made was never made.
+    // The operations of a failed multi were never applied, so they are not counted.
     assert!(!out.contains("/a/b") && !out.contains("-- /n\n"), "{out}");
     let dir = data_dir();
     let all = good(&["summary", text(dir.path()), "--node", "/a"]);
@@ -270,7 +270,7 @@ fn logs_that_differ_are_compared_by_zxid() {
     let out = good(&["diff", text(&with), text(&with)]);
     assert_eq!(out, "24 transactions in both, 0 only in left, 0 only in right, 0 different.\n");
 
-    // A shorter log, and one whose member has written something else under a zxid.
+    // Compare with a shorter log, and with a log that has a different transaction for one zxid.
     let dir = tempfile::tempdir().unwrap();
     let (short, other) = (dir.path().join("short"), dir.path().join("other"));
     let bytes = fs::read(&with).unwrap();
@@ -293,12 +293,13 @@ fn logs_that_differ_are_compared_by_zxid() {
         out.ends_with("23 transactions in both, 0 only in left, 0 only in right, 1 different.\n")
     );
 
-    // Directories, with a version-2 or without; one without logs is no twin of another.
+    // Directories work with or without version-2. Two directories without logs are an error, not a
+    // match.
     let (one, none) = (data_dir(), tempfile::tempdir().unwrap());
     good(&["diff", text(one.path()), text(&one.path().join("version-2"))]);
     assert!(inspect(&["diff", text(none.path()), text(none.path())]).0.is_err());
 
-    // The same client on another server: other sessions, other times.
+    // The same client operations on another server have different sessions and times.
     assert_eq!(inspect(&["diff", text(&with), text(&without)]).0, Ok(Verdict::Bad));
 }
 
@@ -322,7 +323,7 @@ fn a_good_directory_verifies_and_its_digests_are_compared() {
     let dir = data_dir();
     let out = good(&["verify", text(dir.path())]);
     assert!(out.ends_with("good\n") && !out.contains("BAD"), "{out}");
-    // From the empty snapshot every transaction is replayed.
+    // Starting from the empty snapshot, every transaction is replayed.
     fs::remove_file(dir.path().join("version-2/snapshot.18")).unwrap();
     let out = good(&["verify", text(dir.path())]);
     assert!(out.contains("24 transactions on") && out.contains("21 digests compared"), "{out}");
@@ -363,7 +364,8 @@ fn a_change_under_a_good_checksum_is_found_by_the_digests() {
     fs::remove_file(inner.join("snapshot.18")).unwrap();
     let log = inner.join("log.1");
     let data_at = position_of(&log, b"hello");
-    // checksum, length, payload; the data follows a header of 32 bytes, "/a" and the lengths.
+    // A record is checksum, length, payload. In the payload, the data follows a 32-byte header,
+    // "/a" and two length fields.
     let payload_at = data_at - (32 + 4 + 2 + 4);
     flip(&log, data_at);
     let mut bytes = fs::read(&log).unwrap();

@@ -1,7 +1,7 @@
-//! A transaction as a JSON object, for programs. It has everything that the record holds.
+//! Formats a transaction as a machine-readable JSON object that contains every field of the record.
 //!
-//! Zxids and sessions are hexadecimal text, since JSON's numbers cannot hold them exactly. Data is
-//! base64, and `null` if the node has none.
+//! Zxids and session ids are hexadecimal strings, since JSON numbers cannot represent them exactly.
+//! Data is base64, or `null` if the node has none.
 
 use crate::inspect::txn_text::name;
 use base64::Engine;

@@ -1,8 +1,8 @@
-//! A transaction as a line of text, in the form of ZooKeeper's `TxnLogToolkit`.
+//! Formats a transaction as a line of text, in the format of ZooKeeper's `TxnLogToolkit`.
 //!
-//! Deviations: the text is always one line, where Java breaks it within access lists. Bytes that
-//! are no text are escaped. Long data is shortened unless all of it is asked for. A multi shows its
-//! parts as text.
+//! Deviations: the text is always one line, whereas Java breaks lines within ACLs. Non-text bytes
+//! are escaped. Long data is shortened unless full detail is requested. A multi shows its
+//! operations as text.
 
 use base::WallTime;
 use std::fmt::Write;
@@ -20,7 +20,7 @@ pub(crate) enum Detail {
     Full,
 }
 
-/// The whole line.
+/// Formats the complete line.
 pub(crate) fn line(record: &TxnRecord<'_>, detail: Detail) -> String {
     let TxnHeader { client_id, cxid, zxid, time, .. } = record.header;
     let mut text = format!(
@@ -112,7 +112,7 @@ fn id(id: &wire::Id) -> String {
     format!("s{{'{},'{}}}", shown_text(&id.scheme), shown_text(&id.id))
 }
 
-/// Data as text, with all other bytes escaped.
+/// Formats data as text, escaping non-text bytes.
 fn shown(data: Option<&[u8]>, detail: Detail) -> String {
     let data = data.unwrap_or_default();
     let size = if detail == Detail::Short { data.len().min(DATA_SHOWN) } else { data.len() };

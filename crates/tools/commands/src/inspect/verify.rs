@@ -1,9 +1,10 @@
-//! `inspect verify`: checks whether a server would start on a directory, and whether it would have
-//! the right state.
+//! `inspect verify`: checks whether a server could start from a directory, and whether its state
+//! would be correct.
 //!
-//! It reads every snapshot to its last checksum, and every log. Then it loads the newest good
-//! snapshot into a tree, and replays the log on it. After each transaction it compares the tree
-//! with the digest in the log. A server does the same when it starts, but here nothing is repaired.
+//! It reads every snapshot through its last checksum, and every log. Then it loads the newest good
+//! snapshot into a tree, and replays the log onto it. After each transaction it compares the tree's
+//! digest with the digest in the log. A server does the same at startup, but this command repairs
+//! nothing.
 
 use crate::inspect::disk::Inspected;
 use crate::inspect::kind::Kind;
@@ -22,21 +23,23 @@ use storage::{
 use tree::{Config, Tree, TreeBuilder};
 use wire::{TxnDigest, TxnRecord};
 
-/// Check a whole data directory, or one file: seals, checksums, gaps, torn tails, digests.
+/// Check a data directory or a single file for bad checksums, gaps, torn tails and digest
+/// mismatches.
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
-    /// The dataDir, or its version-2, or one log or snapshot
+    /// The dataDir, its version-2 directory, or a single log or snapshot
     #[arg(value_name = "DIR | FILE")]
     path: PathBuf,
-    /// The dataLogDir, or its version-2, if it is another
+    /// The dataLogDir or its version-2 directory, if it differs from the dataDir
     #[arg(long, value_name = "DIR")]
     log_dir: Option<PathBuf>,
-    /// A server is writing: whatever is no record behind the last one is its end
+    /// A running server is writing to the log: treat invalid data after the last record as the end
+    /// of the log
     #[arg(long)]
     live: bool,
 }
 
-/// How many wrong digests are listed.
+/// How many digest mismatches are listed.
 const MISMATCHES_SHOWN: u64 = 10;
 
 pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> Result<Verdict> {
@@ -87,17 +90,17 @@ struct Check<'a> {
 }
 
 impl Check<'_> {
-    /// Prints the last line.
+    /// Prints the final verdict.
     fn conclude(self) -> Result<Verdict> {
         let text = if self.verdict == Verdict::Good { "good" } else { "NOT good" };
         writeln!(self.out, "{text}")?;
         Ok(self.verdict)
     }
 
-    /// Checks one snapshot, and compares it with its own digest.
+    /// Checks one snapshot, and compares its nodes with its stored digest.
     fn snapshot(&mut self, path: &Path) -> Result<()> {
-        // Without its own name the file does not say when it was begun. Then the digest may be of
-        // an earlier state than its nodes, and is not compared.
+        // A renamed file does not reveal the zxid at which it was started. Its digest may then
+        // describe an earlier state than its nodes, so it is not compared.
         let begun = zxid_by_name(path).unwrap_or(Zxid(i64::MAX));
         let checked = census(path).and_then(|census| load(path, begun).map(|_| census));
         match checked {
@@ -145,7 +148,7 @@ impl Check<'_> {
         Ok(newest)
     }
 
-    /// Checks every log, and that each one continues the one before.
+    /// Checks every log, and that each log continues the previous one.
     fn logs(&mut self, dir: &Path) -> Result<()> {
         let mut files: BTreeMap<PathBuf, (u64, Zxid, Zxid)> = BTreeMap::new();
         let mut reader = LogReader::open(self.disk.clone(), dir, Zxid::ZERO, self.options)?;
@@ -267,7 +270,7 @@ fn damaged_file(finding: &Finding) -> Option<&Path> {
     }
 }
 
-/// Builds the tree of a snapshot that was begun at `begun`.
+/// Builds the tree of a snapshot that was started at zxid `begun`.
 fn load(path: &Path, begun: Zxid) -> Result<Tree> {
     let name = || path.display().to_string();
     let mut builder = TreeBuilder::new(Config { digest: true, owners: OWNERS });

@@ -1,8 +1,10 @@
-//! Explains the journal of Paxos: promises, votes slot by slot, and where the log begins.
+//! Decodes a Paxos journal for display: promises, the votes for each slot, and where the log
+//! begins.
 //!
-//! It is known by its first record, or by what the first segment that is left repeats: a base that
-//! names a slot, or the round of a promise. From then on an entry that holds no votes counts as
-//! damage, since a member refuses it. Source: `docs/internals/journal.md`.
+//! A Paxos journal is recognized by its first record, or by the records that the oldest remaining
+//! segment repeats: a base that names a slot, or the round of a promise. From then on, an entry
+//! without votes counts as damage, since a member would reject it.
+//! Source: `docs/internals/journal.md`.
 
 use crate::inspect::slots::item_line;
 use crate::inspect::txn_text::Detail;
@@ -12,12 +14,12 @@ use paxos::{Ballot, CHOSEN, Mark, NODE, Payload, ROUND, Run, Value};
 use std::fmt::Write;
 use storage::journal::Record;
 
-/// Reads records in their order, and counts them.
+/// Decodes records in order, and counts them.
 #[derive(Debug, Default)]
 pub(crate) struct Votes {
-    /// Whether Paxos has written this journal.
+    /// Whether the journal has been recognized as a Paxos journal.
     is_recognised: bool,
-    /// The registers of the promise, as they are now.
+    /// The current values of the promise registers.
     promised: Ballot,
     chosen: i64,
     sums: Sums,
@@ -28,19 +30,20 @@ struct Sums {
     transactions: u64,
     no_ops: u64,
     sizes: u64,
-    /// Votes for slots that had one.
+    /// Votes for slots that already had a vote.
     again: u64,
     slots: Option<(u64, u64)>,
     ballots: Option<(Ballot, Ballot)>,
     /// The ballots that were promised.
     promises: Vec<Ballot>,
-    /// Whether the last promise has its round, and may get a proposer with the next record.
+    /// Whether the last promise's round was just written, so that the next record may supply its
+    /// proposer.
     is_begun: bool,
     unreadable: u64,
 }
 
 impl Votes {
-    /// The meaning of a record; `None` if it is not Paxos', or says all by itself.
+    /// Describes a record; `None` if it is not a Paxos record, or needs no explanation.
     pub(crate) fn read(&mut self, record: &Record<'_>, detail: Detail) -> Option<String> {
         self.note(record);
         if !self.is_recognised {
@@ -67,7 +70,7 @@ impl Votes {
         }
     }
 
-    /// Takes note of a record that was counted before.
+    /// Updates the tracked state from a record, without counting the record.
     pub(crate) fn note(&mut self, record: &Record<'_>) {
         match record {
             Record::Checkpoint { at, state } => {
@@ -95,8 +98,8 @@ impl Votes {
         self.sums.unreadable
     }
 
-    /// A register of the promise was written. A new round is written first; the proposer follows if
-    /// it is another one than before.
+    /// Handles a write to a promise register. A new round is written first, followed by the
+    /// proposer if that has changed.
     fn promise(&mut self, is_round: bool) -> Option<String> {
         let Sums { promises, is_begun, .. } = &mut self.sums;
         if std::mem::replace(is_begun, is_round) && !is_round {
@@ -130,7 +133,7 @@ impl Votes {
         }
     }
 
-    /// The counts as lines; empty if Paxos did not write this.
+    /// Formats the counts as lines; empty if this is not a Paxos journal.
     pub(crate) fn summary(&self, member: NodeId) -> Vec<String> {
         if !self.is_recognised {
             return Vec::new();
@@ -167,7 +170,8 @@ impl Sums {
             }
         }
         let (first, last) = self.slots.unwrap_or((run.first, run.first - 1));
-        // The log has no gap, so up to the last slot each had a vote, or came with a state.
+        // The log has no gaps, so every slot up to the last one either had a vote or was covered by
+        // a state transfer.
         self.again += (last.min(run.last()) + 1).saturating_sub(run.first);
         self.slots = Some((first.min(run.first), last.max(run.last())));
         let (lowest, highest) = self.ballots.unwrap_or((run.ballot, run.ballot));
@@ -175,7 +179,7 @@ impl Sums {
     }
 }
 
-/// The votes of a record, a line for each.
+/// Formats the votes of a record, one per line.
 fn run_lines(run: &Run, detail: Detail) -> String {
     let mut text = format!("votes in ballot {}", run.ballot);
     for (slot, Value { origin, at, payload }) in run.values() {
@@ -187,12 +191,12 @@ fn run_lines(run: &Run, detail: Detail) -> String {
         };
         let is_first = origin == run.ballot;
         let first = if is_first { String::new() } else { format!(", proposed in {origin}") };
-        let _ = write!(text, "\n  slot {slot}{first}: {what}"); // a String takes all
+        let _ = write!(text, "\n  slot {slot}{first}: {what}"); // cannot fail
     }
     text
 }
 
-/// Where the log begins, if this base is Paxos'.
+/// Describes where the log begins, if this is a Paxos base.
 pub(crate) fn base_line(base: &Base) -> Option<String> {
     let (Mark { slot, place }, members) = Mark::decode(base).ok()?;
     let ids = |ids: &mut dyn Iterator<Item = NodeId>| -> String {

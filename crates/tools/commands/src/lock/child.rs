@@ -1,4 +1,5 @@
-//! The command as `quorate lock` sees it: through the supervisor of [`crate::lock::held`].
+//! The handle through which `quorate lock` controls its command, by way of the supervisor in
+//! [`crate::lock::held`].
 
 use anyhow::{Context, Result};
 use rustix::process::{Pid, Signal, kill_process};
@@ -8,15 +9,16 @@ use std::process::{Command, ExitStatus};
 use std::time::Duration;
 use tokio::sync::watch;
 
-/// Tells the supervisor to end the process tree, with the grace period.
+/// Makes the supervisor terminate the process tree, with the grace period.
 pub(crate) const STOP: Signal = Signal::USR1;
-/// Tells it to cut the grace period short.
+/// Makes the supervisor skip the rest of the grace period.
 pub(crate) const KILL_NOW: Signal = Signal::USR2;
 
-/// The command while it runs.
+/// The running command.
 ///
-/// A thread waits for it. tokio could do so as well, but then every runtime of this binary would look
-/// for ended processes each time that it rests, and the threads of a server would share a cache line.
+/// A dedicated thread waits for it. tokio could do that too, but then every runtime in this binary
+/// would check for exited processes each time it parks, and a server's threads would contend for
+/// one cache line.
 pub(crate) struct Child {
     status: watch::Receiver<Option<ExitStatus>>,
     supervisor: Pid,
@@ -26,7 +28,7 @@ pub(crate) struct Child {
 impl Child {
     pub(crate) fn start(command: &[OsString], token: i64, grace: Duration) -> Result<Child> {
         let mut starter = held(&["--grace-ms", &grace.as_millis().to_string()], command);
-        // In a group of its own, it survives a signal to the group of this process.
+        // In its own process group, the supervisor survives a signal to this process's group.
         starter.env("QUORATE_TOKEN", token.to_string()).process_group(0);
         let mut process = starter.spawn().context("starting the command")?;
         let supervisor = Pid::from_child(&process);
@@ -35,12 +37,13 @@ impl Child {
         Ok(Child { status, supervisor, grace })
     }
 
-    /// Waits for the end of the command.
+    /// Waits for the command to exit.
     pub(crate) async fn end(&mut self) -> Result<u8> {
         let status =
             *self.status.wait_for(Option::is_some).await.context("its end was not seen")?;
         if status.is_some_and(|status| status.signal().is_some()) {
-            // The supervisor was killed. The command has got SIGTERM, but nobody sees it end.
+            // The supervisor was killed. The command has received SIGTERM, but its exit cannot be
+            // observed.
             tokio::time::sleep(self.grace).await;
         }
         Ok(status.map_or(super::FAILED, exit_code))
@@ -48,11 +51,12 @@ impl Child {
 
     pub(crate) fn signal(&self, signal: Signal) {
         if self.status.borrow().is_none() {
-            let _ = kill_process(self.supervisor, signal); // it may have ended meanwhile
+            let _ = kill_process(self.supervisor, signal); // it may have exited already
         }
     }
 
-    /// Ends the command and all that it has started, after `time_left` at the latest.
+    /// Terminates the command and all its descendants, and kills them after `time_left` at the
+    /// latest.
     pub(crate) async fn stop(&mut self, time_left: Duration) -> Result<u8> {
         self.signal(STOP);
         if let Ok(code) = tokio::time::timeout(time_left, self.end()).await {
@@ -63,7 +67,7 @@ impl Child {
     }
 }
 
-/// This program once more, as `quorate held`.
+/// Builds the command line that runs this binary again as `quorate held`.
 pub(crate) fn held(options: &[&str], command: &[OsString]) -> Command {
     // This path still works after an upgrade has replaced the binary.
     let mut starter = Command::new("/proc/self/exe");
@@ -72,7 +76,7 @@ pub(crate) fn held(options: &[&str], command: &[OsString]) -> Command {
     starter
 }
 
-/// The exit code as shells give it.
+/// The exit code as a shell reports it.
 pub(crate) fn exit_code(status: ExitStatus) -> u8 {
     let code = status.code().or_else(|| Some(128 + status.signal()?));
     code.and_then(|code| u8::try_from(code).ok()).unwrap_or(super::FAILED)

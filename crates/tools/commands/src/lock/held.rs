@@ -1,8 +1,8 @@
-//! `quorate held`: the two hidden steps between `quorate lock` and its command.
+//! `quorate held`: the two hidden stages between `quorate lock` and its command.
 //!
-//! The first is a supervisor. It outlives a `kill -9` of `quorate lock`, adopts the orphans of the
-//! command, and can therefore end the whole process tree. The second asks the kernel for SIGTERM
-//! should the supervisor die too, and then becomes the command.
+//! The first stage is a supervisor. It survives a `kill -9` of `quorate lock` and adopts the
+//! command's orphans, so it can terminate the whole process tree. The second stage asks the kernel
+//! to send it SIGTERM if the supervisor dies too, and then execs the command.
 
 use crate::lock::FAILED;
 use crate::lock::child::{KILL_NOW, STOP, exit_code, held};
@@ -24,12 +24,12 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 use tokio::time::{Instant, timeout};
 
-/// Runs a command that ends with its parent.
+/// Run a command that terminates when its parent exits.
 #[derive(Debug, Args)]
 pub struct Held {
-    /// The process that started this one
+    /// The process ID of the parent
     parent: i32,
-    /// Supervise the command, and give it so many milliseconds to end
+    /// Supervise the command, and give it this many milliseconds to exit
     #[arg(long)]
     grace_ms: Option<u64>,
     #[arg(last = true, required = true)]
@@ -37,7 +37,7 @@ pub struct Held {
 }
 
 impl Held {
-    /// Returns the command's exit code, or the one that says why it did not run.
+    /// Returns the command's exit code, or a code that indicates why it could not be run.
     pub(crate) fn run(&self) -> Result<u8> {
         if let Some(grace_ms) = self.grace_ms {
             return on_runtime(self.supervise(Duration::from_millis(grace_ms)));
@@ -51,7 +51,7 @@ impl Held {
 
     fn follow_parent(&self, signal: Signal) -> Result<Pid> {
         set_parent_process_death_signal(Some(signal))?;
-        // The parent may have died before that.
+        // The parent may have died before the signal was set up.
         getppid().filter(|pid| pid.as_raw_pid() == self.parent).context("the holder has ended")
     }
 
@@ -61,7 +61,8 @@ impl Held {
         let mut kill_now = signal(SignalKind::from_raw(KILL_NOW.as_raw()))?;
         let parent = self.follow_parent(STOP)?;
         set_child_subreaper(Some(getpid()))?;
-        // Only the terminal's foreground group may read from it, and that is the parent's.
+        // Only the terminal's foreground process group may read from it, and that is the parent's
+        // group.
         let has_group = !std::io::stdin().is_terminal();
         let group = if has_group { 0 } else { getpgid(Some(parent))?.as_raw_pid() };
         let process = held(&[], &self.command).process_group(group).spawn();
@@ -78,7 +79,7 @@ impl Held {
                 signal = signals.next() => {
                     is_stopping |= signal != Signal::HUP;
                     let send = if has_group { kill_process_group } else { kill_process };
-                    let _ = send(pid, signal); // it may have ended meanwhile
+                    let _ = send(pid, signal); // it may have exited already
                 }
             }
         };
@@ -94,8 +95,8 @@ impl Held {
     }
 }
 
-/// Reaps all children, adopted ones too. The channel gets the exit code of `command`, and closes
-/// when no child is left.
+/// Reaps all children, including adopted ones. The channel receives the exit code of `command`, and
+/// closes when no child is left.
 fn reap(command: Pid) -> UnboundedReceiver<u8> {
     let (sender, exits) = unbounded_channel();
     std::thread::spawn(move || {
@@ -116,7 +117,7 @@ async fn all_gone(exits: &mut UnboundedReceiver<u8>) {
     while exits.recv().await.is_some() {}
 }
 
-/// Kills again and again, because a process may fork between the listing and the signal.
+/// Sends SIGKILL repeatedly, because a process may fork between the listing and the signal.
 async fn kill_all(exits: &mut UnboundedReceiver<u8>) {
     let deadline = Instant::now() + KILL_TIME_MAX;
     loop {
@@ -130,9 +131,10 @@ async fn kill_all(exits: &mut UnboundedReceiver<u8>) {
     }
 }
 
-/// The codes of shells for a command that is missing, or cannot be run.
+/// The shell's exit codes for a command that is not found, or cannot be executed.
 const NOT_FOUND: u8 = 127;
 const NOT_EXECUTABLE: u8 = 126;
 const KILL_INTERVAL: Duration = Duration::from_millis(20);
-/// Processes of another user, and those that wait for a dead disk, never go.
+/// The time limit for killing. Processes of another user, and processes blocked on a failed disk,
+/// cannot be killed.
 const KILL_TIME_MAX: Duration = Duration::from_secs(10);

@@ -1,4 +1,4 @@
-//! Finds the process tree below this process, whatever groups and sessions it has made.
+//! Finds all descendants of this process, whatever process groups and sessions they have created.
 
 use rustix::process::{Pid, Signal, getpid, kill_process};
 use std::collections::BTreeMap;
@@ -21,14 +21,15 @@ pub(crate) fn signal_descendants(signal: Signal) -> Vec<i32> {
         parents.extend(pids);
     }
     for pid in found.iter().copied().filter_map(Pid::from_raw) {
-        let _ = kill_process(pid, signal); // it may have ended meanwhile
+        let _ = kill_process(pid, signal); // it may have exited already
     }
     found
 }
 
 fn parent_of(pid: i32) -> Option<i32> {
     let stat = std::fs::read(format!("/proc/{pid}/stat")).ok()?;
-    // The program's name, in parentheses, may contain any byte. The state and the parent follow it.
+    // The program name, in parentheses, may contain any byte. The state and the parent pid follow
+    // it.
     let stat = String::from_utf8_lossy(&stat);
     stat.rsplit_once(')')?.1.split_whitespace().nth(1)?.parse().ok()
 }

@@ -1,4 +1,4 @@
-//! Takes the lock, and runs the command as long as it is held.
+//! Acquires the lock, and runs the command for as long as the lock is held.
 
 use crate::lock::child::Child;
 use crate::lock::{BUSY, Elect, FAILED, Line, Lock, Work};
@@ -52,7 +52,7 @@ async fn take(
     }
 }
 
-/// Ends when the client has had no server for a whole session timeout.
+/// Completes when the client has been disconnected for a whole session timeout.
 async fn cut_off(client: &Client) {
     let mut status = client.subscribe();
     while status.wait_for(|status| !status.is_connected()).await.is_ok() {
@@ -61,16 +61,16 @@ async fn cut_off(client: &Client) {
             return;
         }
     }
-    // The session is over, and its calls say why.
+    // The session has ended, and the pending calls report why.
     std::future::pending().await
 }
 
-/// Without an answer, the session ends by its timeout.
+/// Closes the session. If the server does not respond, the session expires after its timeout.
 async fn close(client: Client) {
     let _ = timeout(ANSWER_TIME, client.close()).await;
 }
 
-/// Who has the lock, as far as that is known.
+/// Describes the holder of the lock, if known.
 fn about(holder: Option<Contender>) -> String {
     let Some(holder) = holder else { return String::new() };
     let owner = String::from_utf8_lossy(&holder.owner).into_owned();
@@ -78,7 +78,7 @@ fn about(holder: Option<Contender>) -> String {
     format!(" by {owner}")
 }
 
-/// Leads again and again, until a signal comes.
+/// Contends for leadership repeatedly, until a signal arrives.
 pub(crate) fn elect(arguments: &Elect) -> Result<u8> {
     on_runtime(async {
         let mut signals = Signals::take()?;
@@ -91,7 +91,7 @@ pub(crate) fn elect(arguments: &Elect) -> Result<u8> {
                 Ok(None) => {}
                 Err(error) => eprintln!("quorate: {error:#}"),
             }
-            // A command that ends at once must not keep the machines busy.
+            // Back off, so that a command that exits immediately does not keep the machines busy.
             pause = if begun.elapsed() > PAUSE.1 { PAUSE.0 } else { (2 * pause).min(PAUSE.1) };
             tokio::select! {
                 () = tokio::time::sleep(pause) => {}
@@ -101,7 +101,7 @@ pub(crate) fn elect(arguments: &Elect) -> Result<u8> {
     })
 }
 
-/// Leads once. Returns the exit code if a signal has ended it.
+/// Serves one term as leader. Returns the exit code if a signal ended the term.
 async fn lead(line: &Line, work: &Work, signals: &mut Signals) -> Result<Option<u8>> {
     let Some(client) = line.connect(None, signals).await? else { return Ok(Some(INTERRUPTED)) };
     let leadership = client.leadership(&line.path).layout(line.layout.layout()).owner(line.owner());
@@ -123,11 +123,11 @@ async fn lead(line: &Line, work: &Work, signals: &mut Signals) -> Result<Option<
     Ok(None)
 }
 
-/// Runs the command until it ends, the lock is lost, or a signal comes. Then the lock is given back,
-/// and not before the command is gone.
+/// Runs the command until it exits, the lock is lost, or a signal arrives. The lock is released
+/// only after the command has exited.
 async fn hold(client: &Client, guard: Guard, work: &Work, signals: &mut Signals) -> Result<u8> {
     let session_timeout = client.status().session_timeout;
-    // The margin is the time for killing.
+    // The margin is the time reserved for killing the command.
     let (grace, margin) = (work.grace(session_timeout), session_timeout / 20);
     let mut child = Child::start(&work.command, guard.token(), grace)?;
     let ending = loop {
@@ -148,7 +148,7 @@ async fn hold(client: &Client, guard: Guard, work: &Work, signals: &mut Signals)
             return Ok(FAILED);
         }
     };
-    // After that time, the session's timeout frees the lock just as well.
+    // After this limit, session expiry releases the lock anyway.
     let limit = if signals.came { ANSWER_TIME } else { guard.certain_for() };
     tokio::select! {
         released = timeout(limit, guard.release()) => released.unwrap_or(Ok(()))?,
@@ -157,16 +157,17 @@ async fn hold(client: &Client, guard: Guard, work: &Work, signals: &mut Signals)
     Ok(code)
 }
 
-/// Ends when the session is certain to last for no more than `reserve`.
+/// Completes when the session's guaranteed remaining lifetime drops to `reserve`.
 async fn runs_out(guard: &Guard, reserve: Duration) {
     while let Some(time) = guard.certain_for().checked_sub(reserve) {
-        // Timers pause while the machine is suspended, and the session does not.
+        // Sleep in short steps: timers pause while the machine is suspended, but the session
+        // timeout does not.
         tokio::time::sleep(time.min(Duration::from_secs(1))).await;
     }
 }
 
 impl Line {
-    /// A session; `None` if a signal came first.
+    /// Opens a session. Returns `None` if a signal arrives first.
     async fn connect(
         &self,
         limit: Option<Duration>,
@@ -187,13 +188,13 @@ impl Line {
     }
 }
 
-/// The signals that ask this process to end. The command gets them, and the lock is given back after
-/// it.
+/// The signals that ask this process to exit. They are forwarded to the command, and the lock is
+/// released after the command exits.
 pub(crate) struct Signals {
     terminate: unix::Signal,
     interrupt: unix::Signal,
     hangup: unix::Signal,
-    /// Whether one has come.
+    /// Whether a signal has been received.
     came: bool,
 }
 
@@ -226,9 +227,9 @@ pub(crate) fn on_runtime<T>(work: impl Future<Output = Result<T>>) -> Result<T> 
     outcome
 }
 
-/// The exit code of a process that SIGINT has ended, as shells give it.
+/// The exit code that shells report for a process terminated by SIGINT.
 const INTERRUPTED: u8 = 130;
-/// How long an exit waits for an answer that it can do without.
+/// How long to wait on exit for a response that is not essential.
 const ANSWER_TIME: Duration = Duration::from_secs(2);
-/// The shortest and the longest pause before this one tries to lead again.
+/// The minimum and maximum backoff before this process contends for leadership again.
 const PAUSE: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(30));

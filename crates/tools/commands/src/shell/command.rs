@@ -1,4 +1,5 @@
-//! A command as a row of the table, and the parser that reads a line by that row.
+//! The definition of a command in the command table, and the parser that reads a line according to
+//! that definition.
 
 use crate::shell::failure::Failure;
 use crate::shell::shell::Shell;
@@ -10,33 +11,33 @@ pub(crate) type Outcome<'a> = Pin<Box<dyn Future<Output = Result<(), Failure>> +
 /// A command: its name, its arguments, its help and its handler.
 pub(crate) struct Command {
     pub(crate) name: &'static str,
-    /// The arguments as the usage shows them.
+    /// The arguments as shown in the usage line.
     pub(crate) usage: &'static str,
     pub(crate) flags: &'static [Flag],
-    /// How many words the command takes besides flags.
+    /// How many positional arguments the command takes.
     pub(crate) words: Words,
     /// One sentence of help.
     pub(crate) help: &'static str,
-    /// Whether the command fails without a session.
+    /// Whether the command requires a session.
     pub(crate) needs_session: bool,
     pub(crate) run: for<'a> fn(&'a mut Shell, &'a Parsed) -> Outcome<'a>,
 }
 
-/// How many words a command takes.
+/// How many positional arguments a command takes.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Words {
     least: usize,
     most: usize,
-    /// Whether further words are ignored with a notice, as zkCli does, and are no error.
+    /// Whether extra arguments are ignored with a notice, as in zkCli, instead of being an error.
     is_lenient: bool,
 }
 
-/// From `least` to `most` words; more are an error.
+/// Accepts `least` to `most` arguments; more are an error.
 pub(crate) const fn only(least: usize, most: usize) -> Words {
     Words { least, most, is_lenient: false }
 }
 
-/// From `least` to `most` words; further ones are ignored.
+/// Accepts `least` to `most` arguments; extra ones are ignored.
 pub(crate) const fn first(least: usize, most: usize) -> Words {
     Words { least, most, is_lenient: true }
 }
@@ -61,25 +62,25 @@ pub(crate) const fn value(name: &'static str, value: &'static str, help: &'stati
     Flag { name, value: Some(value), help }
 }
 
-/// The words and flags of a line, read by its command's row.
+/// The arguments and flags of a line, parsed according to its command's definition.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Parsed {
     flags: Vec<(&'static str, Option<String>)>,
     words: Vec<String>,
-    /// Words beyond those that the command takes.
+    /// Extra arguments beyond those that the command takes.
     pub(crate) ignored: Vec<String>,
 }
 
 impl Command {
-    /// The name and the arguments.
+    /// The usage line: the name and the arguments.
     pub(crate) fn usage_line(&self) -> String {
         let gap = if self.usage.is_empty() { "" } else { " " };
         format!("{}{gap}{}", self.name, self.usage)
     }
 
-    /// Reads the words after the name by the rules of zkCli's parser. Flags may come anywhere
-    /// before a `--`. Several flags of one letter may share a dash. A value may follow its flag
-    /// directly or after a `=`. A number is a word, even with a minus.
+    /// Parses the words after the command name by the rules of zkCli's parser. Flags may appear
+    /// anywhere before a `--`. Several single-letter flags may share a dash. A value may follow its
+    /// flag directly or after a `=`. A number is an argument, even if it is negative.
     ///
     /// # Errors
     /// [`Failure::Usage`].
@@ -110,7 +111,7 @@ impl Command {
         self.flags.iter().find(|flag| flag.name == name)
     }
 
-    /// Reads the flags after a dash. If the last one needs a value, it takes the next word.
+    /// Parses the flags after a dash. If the last one needs a value, it consumes the next word.
     fn read_flags(
         &self,
         text: &str,
@@ -139,7 +140,7 @@ impl Command {
         Ok(())
     }
 
-    /// Keeps a flag, with its value if it has one.
+    /// Records a flag, with its value if it takes one.
     fn take(
         &self,
         flag: &'static Flag,
@@ -171,7 +172,7 @@ impl Parsed {
         self.flags.iter().any(|(name, _)| *name == flag)
     }
 
-    /// The flag's value; the last one counts.
+    /// The flag's value. If the flag is repeated, the last value wins.
     pub(crate) fn value(&self, flag: &str) -> Option<&str> {
         self.flags.iter().rev().find(|(name, _)| *name == flag)?.1.as_deref()
     }
@@ -179,7 +180,7 @@ impl Parsed {
     /// The flag's value as a number.
     ///
     /// # Errors
-    /// [`Failure::Said`] with `complaint` if it is no number.
+    /// [`Failure::Said`] with `complaint` if the value is not a number.
     pub(crate) fn number<T: std::str::FromStr>(
         &self,
         flag: &str,
@@ -192,12 +193,12 @@ impl Parsed {
         }
     }
 
-    /// The word at this index, if there is one.
+    /// The argument at this index, if there is one.
     pub(crate) fn word(&self, at: usize) -> Option<&str> {
         self.words.get(at).map(String::as_str)
     }
 
-    /// The word at this index, for commands that always have one there.
+    /// The argument at this index, or `/` if there is none.
     pub(crate) fn path(&self, at: usize) -> &str {
         self.word(at).unwrap_or("/")
     }

@@ -1,6 +1,6 @@
-//! Completes what the user types: commands, flags, and paths, for which it asks the server.
+//! Tab completion of commands, flags and paths. Paths are fetched from the server.
 //!
-//! It runs on the thread that reads the line, while the session belongs to another thread.
+//! Completion runs on the thread that reads the line, while the session belongs to another thread.
 
 use crate::shell::table::{self, COMMANDS};
 use quorate_client::Client;
@@ -14,14 +14,14 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::runtime::Handle;
 
-/// How long a completion may take. After that the user gets none, and can go on typing.
+/// The time limit for a completion. After it the user gets no candidates, and can continue typing.
 const TIMEOUT: Duration = Duration::from_secs(1);
 
-/// What the thread that reads lines knows of the session.
+/// The line-reading thread's handle to the session.
 #[derive(Clone)]
 pub(crate) struct Completion {
     pub(crate) runtime: Handle,
-    /// The present session. `connect` replaces it.
+    /// The current session. `connect` replaces it.
     pub(crate) client: Arc<Mutex<Option<Client>>>,
     pub(crate) has_colours: bool,
 }
@@ -37,17 +37,17 @@ impl Completion {
     }
 }
 
-/// What the last word of a line may become.
+/// The kind of completion that applies to the last word of a line.
 #[derive(Debug, PartialEq, Eq)]
 enum Wanted<'a> {
     Command(&'a str),
     Flag(&'a str, &'a str),
-    /// A child of the first path, whose name begins with the second text.
+    /// A child of the path in the first field, whose name starts with the second field.
     Child(&'a str, &'a str),
     Nothing,
 }
 
-/// What may complete the last word of `line`, and where that word begins.
+/// Returns where the last word of `line` begins, and which kind of completion applies to it.
 fn wanted(line: &str) -> (usize, Wanted<'_>) {
     let start = line.rfind(char::is_whitespace).map_or(0, |at| at + 1);
     let word = &line[start..];

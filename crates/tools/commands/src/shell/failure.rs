@@ -7,19 +7,18 @@ use quorate_client::{Error, ErrorCode};
 pub(crate) enum Failure {
     /// There is no such command.
     UnknownCommand(String),
-    /// The command does not take these arguments. The text, if there is one, is printed before the
-    /// usage.
+    /// The arguments are invalid. The text, if there is one, is printed before the usage line.
     Usage(Option<String>),
     /// There is no session, and the command needs one.
     NotConnected,
-    /// A request about this path failed.
+    /// A request for this path failed.
     Request(Error, String),
     /// Any other reason, as text.
     Said(String),
 }
 
 impl Failure {
-    /// The text for the user; `None` if the usage says everything.
+    /// The message for the user; `None` if the usage line is enough.
     pub(crate) fn text(&self) -> Option<String> {
         match self {
             Failure::UnknownCommand(name) => {
@@ -43,7 +42,7 @@ impl Failure {
     }
 }
 
-/// Adds the path that a failed request was about.
+/// Attaches a path to the error of a failed request.
 pub(crate) trait About<T> {
     fn about(self, path: &str) -> Result<T, Failure>;
 }
@@ -60,7 +59,7 @@ impl From<String> for Failure {
     }
 }
 
-/// The text of a failed request.
+/// The message for a failed request.
 pub(crate) fn text(error: &Error, path: &str) -> String {
     let plain = |code: ErrorCode| of_code(code, path);
     match error {
@@ -71,8 +70,7 @@ pub(crate) fn text(error: &Error, path: &str) -> String {
         Error::NoAuth => plain(ErrorCode::NoAuth),
         Error::Refused(code) => plain(*code),
         Error::Transaction { error, .. } => text(error, path),
-        // zkCli has no timeout of its own, so a server that does not answer counts as a lost
-        // connection.
+        // zkCli has no request timeout, so an unresponsive server is reported as a connection loss.
         Error::OutcomeUnknown
         | Error::ConnectionLost
         | Error::Unreachable
@@ -93,7 +91,7 @@ pub(crate) fn text(error: &Error, path: &str) -> String {
     }
 }
 
-/// The text for an error code of the server.
+/// The message for a server error code.
 fn of_code(code: ErrorCode, path: &str) -> String {
     let said = [
         (ErrorCode::NoNode, "Node does not exist: "),
@@ -126,7 +124,7 @@ fn of_code(code: ErrorCode, path: &str) -> String {
     }
 }
 
-/// The name that ZooKeeper has for an error code, where it differs from ours.
+/// ZooKeeper's name for an error code, which in some cases differs from Quorate's.
 fn name(code: ErrorCode) -> String {
     let known = [
         (ErrorCode::ApiError, "APIError"),
@@ -146,7 +144,7 @@ fn name(code: ErrorCode) -> String {
     name.unwrap_or_else(|| format!("{code:?}"))
 }
 
-/// What is wrong with a path.
+/// Describes why a path is invalid.
 pub(crate) fn bad_path(path: &str) -> String {
     use wire::PathError;
     match wire::validate_path(path) {
@@ -159,7 +157,7 @@ pub(crate) fn bad_path(path: &str) -> String {
     }
 }
 
-/// The first error in a path, and its position in units of UTF-16, as Java counts.
+/// The first error in a path, and its position in UTF-16 code units, as Java counts them.
 fn reason(path: &str) -> String {
     let units: Vec<u16> = path.encode_utf16().collect();
     let is = |at: usize, c: char| units.get(at).is_some_and(|unit| *unit == c as u16);

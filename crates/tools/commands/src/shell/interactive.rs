@@ -1,8 +1,8 @@
-//! Runs line after line: from a terminal, with editing, history and completion, or from a pipe
-//! without them.
+//! The read-eval loop. It reads from a terminal with line editing, history and completion, or from
+//! a pipe without them.
 //!
-//! A thread of its own reads the terminal, so that the session and its watches go on while the user
-//! types. Input from a pipe gets no prompt and no banner.
+//! A dedicated thread reads the terminal, so that the session and its watches keep running while
+//! the user types. Piped input gets no prompt and no banner.
 
 use crate::shell::completion::Completion;
 use crate::shell::shell::Shell;
@@ -17,10 +17,10 @@ use std::sync::{Arc, Mutex, PoisonError};
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::sync::mpsc;
 
-/// The most lines in the history file.
+/// The maximum number of lines in the history file.
 const HISTORY_MAX: usize = 1000;
 const HISTORY_FILE: &str = ".quorate_history";
-/// Lines with this command hold credentials, so the history does not keep them.
+/// Lines with this command contain credentials, so they are not saved in the history.
 const SECRET_COMMAND: &str = "addauth";
 
 /// Reads and runs lines until the end of the input. Returns the exit code of the last one.
@@ -70,7 +70,7 @@ async fn from_terminal(shell: &mut Shell) -> u8 {
         }
     };
     if let Ok(mut printer) = editor.create_external_printer() {
-        // If printing fails, the terminal is gone.
+        // Printing fails only if the terminal was closed.
         shell.watching.write_by(Box::new(move |text| drop(printer.print(text + "\n"))));
     }
     let (prompts, waiting) = std::sync::mpsc::channel();
@@ -93,8 +93,8 @@ async fn from_terminal(shell: &mut Shell) -> u8 {
     code
 }
 
-/// The exit code after a line. An empty line does not change it, and neither does the command that
-/// ends the shell.
+/// The exit code after a line. Neither an empty line nor the command that quits the shell changes
+/// it.
 fn exit_code(shell: &Shell, before: u8, ran: Option<u8>) -> u8 {
     if shell.is_over { before } else { ran.unwrap_or(before) }
 }
@@ -110,7 +110,7 @@ fn editor(completion: Completion) -> rustyline::Result<Editor<Completion, FileHi
     Ok(editor)
 }
 
-/// The thread that reads the terminal. It reads a line for each prompt that it gets.
+/// The thread that reads the terminal. It reads one line for each prompt that it receives.
 fn type_lines(
     mut editor: Editor<Completion, FileHistory>,
     prompts: &std::sync::mpsc::Receiver<String>,
@@ -128,7 +128,7 @@ fn type_lines(
             Err(_) => return,
         };
         if !line.trim().is_empty() && !line.trim_start().starts_with(SECRET_COMMAND) {
-            // The shell goes on if the history cannot be kept.
+            // The shell continues even if the history cannot be saved.
             let _ = editor.add_history_entry(line.as_str());
             if let Some(file) = &file {
                 let _ = editor.append_history(file);

@@ -1,4 +1,5 @@
-//! The command line, in the form of zkCli: options with one dash, and then a command to run once.
+//! The command line, in zkCli's syntax: single-dash options, followed by an optional command to run
+//! once.
 
 use std::time::Duration;
 
@@ -7,11 +8,11 @@ use std::time::Duration;
 pub(crate) struct Options {
     /// The servers, as `host:port,.../chroot`.
     pub(crate) servers: String,
-    /// The session timeout that the shell asks for, and the longest time that a request may take.
+    /// The session timeout that the shell requests. It is also the request timeout.
     pub(crate) timeout: Duration,
     /// Whether the shell accepts a read-only server.
     pub(crate) read_only: bool,
-    /// Whether reads show everything that was acknowledged before them.
+    /// Whether reads are linearizable, and so reflect every write acknowledged before them.
     pub(crate) linearizable_reads: bool,
     /// Whether the shell waits for a session before the first command.
     pub(crate) wait_for_connection: bool,
@@ -25,10 +26,10 @@ const SERVERS_DEFAULT: &str = "localhost:2181";
 const TIMEOUT_DEFAULT: Duration = Duration::from_secs(30);
 
 impl Options {
-    /// Reads the words after `shell`.
+    /// Parses the arguments after `shell`.
     ///
     /// # Errors
-    /// A description of what is wrong.
+    /// A description of the invalid option.
     pub(crate) fn parse(words: &[String]) -> Result<Options, String> {
         let mut options = Options {
             servers: SERVERS_DEFAULT.to_owned(),

@@ -11,25 +11,25 @@ use quorate_client::{Client, Properties, State};
 use std::io::IsTerminal;
 use std::time::Duration;
 
-/// How long the shell waits to learn that TLS or a login is refused, before it goes on as ever.
+/// How long the shell waits for a TLS or authentication failure before it continues as usual.
 const REFUSAL_TIME: Duration = Duration::from_secs(3);
 /// How many lines `history` prints.
 const HISTORY_SHOWN: usize = 11;
 /// The line that zkCli prints above its list of commands.
 const USAGE: &str = "ZooKeeper -server host:port -client-configuration properties-file cmd args";
 
-/// Everything that a command can use.
+/// The state that commands can use.
 pub(crate) struct Shell {
     pub(crate) options: Options,
-    /// How the servers are reached: TLS, logins and limits.
+    /// Connection settings: TLS, SASL and limits.
     properties: Properties,
     /// The servers of the last `connect`, or those of the command line.
     pub(crate) servers: String,
     client: Option<Client>,
-    /// Every line as it was typed. For a redo it is the line that was repeated.
+    /// Every line as it was typed. A redo is stored as the line that it repeated.
     history: Vec<String>,
     pub(crate) watching: Watching,
-    /// Whether the shell reads line after line, and does not run a single command.
+    /// Whether the shell reads lines in a loop instead of running a single command.
     pub(crate) is_interactive: bool,
     /// Whether `quit` was called.
     pub(crate) is_over: bool,
@@ -37,7 +37,7 @@ pub(crate) struct Shell {
 }
 
 impl Shell {
-    /// A shell without a session.
+    /// Creates a shell without a session.
     pub(crate) fn new(options: Options, properties: Properties, is_interactive: bool) -> Shell {
         Shell {
             servers: options.servers.clone(),
@@ -52,10 +52,11 @@ impl Shell {
         }
     }
 
-    /// Ends the present session, and begins one with `servers`.
+    /// Closes the current session, and opens a new one with `servers`.
     ///
     /// # Errors
-    /// If `servers` cannot be read, or if the shell waits for a session and there is none in time.
+    /// If `servers` is malformed, or if the shell waits for a session and none is established in
+    /// time.
     pub(crate) async fn connect(&mut self, servers: &str) -> Result<(), Failure> {
         self.disconnect().await;
         let builder = Client::builder(servers)
@@ -87,16 +88,16 @@ impl Shell {
         Ok(())
     }
 
-    /// Ends the session, if there is one.
+    /// Closes the session, if there is one.
     pub(crate) async fn disconnect(&mut self) {
         if let Some(client) = self.client.take() {
             let end = tokio::time::timeout(self.options.timeout, client.close());
-            // If the server does not answer, the session ends by its timeout.
+            // If the server does not respond, the session expires after its timeout.
             let _ = end.await;
         }
     }
 
-    /// The present session.
+    /// The current session.
     ///
     /// # Errors
     /// [`Failure::NotConnected`].
@@ -135,7 +136,7 @@ impl Shell {
         Some(self.run_words(&words).await)
     }
 
-    /// Runs a command that is split into words already, and returns its exit code.
+    /// Runs a command that has already been split into words, and returns its exit code.
     pub(crate) async fn run_words(&mut self, words: &[String]) -> u8 {
         let outcome = match self.resolve(words) {
             Ok((command, words)) => self.run(command, &words).await.map_err(|f| (f, Some(command))),
@@ -150,7 +151,8 @@ impl Shell {
         }
     }
 
-    /// The command of a line, and its arguments. A redo is replaced by the line that it names.
+    /// Looks up the command of a line, and returns it with its arguments. A redo is replaced by the
+    /// history line that it refers to.
     fn resolve(&mut self, words: &[String]) -> Result<(&'static Command, Vec<String>), Failure> {
         let unknown = |name: &str| Failure::UnknownCommand(name.to_owned());
         let (name, rest) = words.split_first().ok_or_else(|| unknown(""))?;
@@ -186,8 +188,8 @@ impl Shell {
             tell(&format!("ignored: {}", parsed.ignored.join(" ")));
         }
         (command.run)(self, &parsed).await?;
-        // Commands that need no session run without one as well, followed by a notice that there is
-        // none.
+        // A command that needs no session also runs while disconnected, but is then followed by a
+        // notice that the shell is not connected.
         if self.is_interactive && !command.needs_session && !self.is_over && self.living().is_none()
         {
             return Err(Failure::NotConnected);

@@ -5,7 +5,7 @@ use quorate_client::{Acl, Stat, perms};
 use std::fmt::Write as _;
 use std::io::Write as _;
 
-/// Prints a result to stdout. It is no error if the reader of stdout is gone.
+/// Prints a result to stdout. A closed stdout is not an error.
 pub(crate) fn say(text: &str) {
     let mut out = std::io::stdout().lock();
     let _ = writeln!(out, "{text}").and_then(|()| out.flush());
@@ -16,7 +16,7 @@ pub(crate) fn tell(text: &str) {
     let _ = writeln!(std::io::stderr().lock(), "{text}");
 }
 
-/// The lines of a stat.
+/// Formats a stat, one field per line.
 pub(crate) fn stat(stat: &Stat) -> String {
     let date = |ms| four_letter_words::java_date(WallTime(ms));
     format!(
@@ -37,7 +37,7 @@ pub(crate) fn stat(stat: &Stat) -> String {
     )
 }
 
-/// An access list: two lines for each entry.
+/// Formats an ACL, with two lines per entry.
 pub(crate) fn acl(list: &[Acl]) -> String {
     let entries: Vec<String> = list
         .iter()
@@ -46,13 +46,13 @@ pub(crate) fn acl(list: &[Acl]) -> String {
     entries.join("\n")
 }
 
-/// Sorted names in brackets.
+/// Formats names as a sorted list in brackets.
 pub(crate) fn list(mut names: Vec<String>) -> String {
     names.sort();
     format!("[{}]", names.join(", "))
 }
 
-/// The letters of the permissions.
+/// The character for each permission bit.
 const LETTERS: [(i32, char); 5] = [
     (perms::CREATE, 'c'),
     (perms::DELETE, 'd'),
@@ -65,10 +65,10 @@ fn permissions(bits: i32) -> String {
     LETTERS.iter().filter(|(bit, _)| bits & bit != 0).map(|(_, letter)| *letter).collect()
 }
 
-/// Reads `scheme:id:perms,...`. An id may contain colons.
+/// Parses `scheme:id:perms,...`. An id may contain colons.
 ///
 /// # Errors
-/// A description of what is wrong.
+/// A description of the invalid entry.
 pub(crate) fn parse_acl(text: &str) -> Result<Vec<Acl>, String> {
     text.split(',')
         .map(|entry| {
@@ -85,7 +85,7 @@ pub(crate) fn parse_acl(text: &str) -> Result<Vec<Acl>, String> {
         .collect()
 }
 
-/// Data as lines with offset, hexadecimal bytes and text.
+/// Formats data as a hex dump, with offsets, hexadecimal bytes and text.
 pub(crate) fn hexdump(data: &[u8]) -> String {
     let mut out = String::new();
     let edge = "+--------+-------------------------------------------------+----------------+";

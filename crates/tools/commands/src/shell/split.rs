@@ -1,7 +1,7 @@
 //! Splits a line into words: at whitespace, except between single or double quotes.
 
-/// The words of a line. A quote groups characters only if it begins a word and its partner follows.
-/// Otherwise it is an ordinary character.
+/// Splits a line into words. A quote groups characters only if it starts a word and has a matching
+/// closing quote. Otherwise it is an ordinary character.
 pub(crate) fn split(line: &str) -> Vec<String> {
     let mut words = Vec::new();
     let mut rest = line.trim_start();

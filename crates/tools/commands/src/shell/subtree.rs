@@ -1,14 +1,14 @@
-//! Reads whole subtrees, level by level, with many requests under way at once.
+//! Reads whole subtrees, level by level, with many requests in flight.
 
 use crate::shell::failure::{About, Failure};
 use quorate_client::{Bytes, Client, Error, ReadOp, ReadResult, Stat};
 use std::collections::BTreeMap;
 
-/// How many requests are under way at once.
+/// The maximum number of requests in flight.
 pub(crate) const BATCH: usize = 500;
 
-/// The sorted paths of a node and all nodes below it, depth first. Nodes that are deleted meanwhile
-/// are left out.
+/// Lists the paths of a node and all its descendants, sorted depth first. Nodes that are deleted
+/// concurrently are omitted.
 ///
 /// # Errors
 /// If `top` does not exist, or the children of a node cannot be listed.
@@ -16,7 +16,7 @@ pub(crate) async fn paths(client: &Client, top: &str) -> Result<Vec<String>, Fai
     paths_to_depth(client, top, usize::MAX).await
 }
 
-/// The same paths, down to so many levels below `top`.
+/// Like [`paths`], but limited to `depth` levels below `top`.
 ///
 /// # Errors
 /// As [`paths`].
@@ -49,8 +49,8 @@ pub(crate) async fn paths_to_depth(
     Ok(all)
 }
 
-/// Brings sorted paths, in which parents come first, into the order of zkCli: all children of a
-/// node, then the nodes below the first of them, and so on.
+/// Reorders depth-first paths into zkCli's order: all children of a node, then the descendants of
+/// the first child, and so on.
 pub(crate) fn children_together(paths: Vec<String>) -> Vec<String> {
     let mut children: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for path in paths.iter().skip(1) {
@@ -58,7 +58,7 @@ pub(crate) fn children_together(paths: Vec<String>) -> Vec<String> {
     }
     let Some(top) = paths.first() else { return Vec::new() };
     let mut ordered = vec![top.clone()];
-    // Nodes whose children have yet to be listed. The last one is the next.
+    // A stack of nodes whose children have not been listed yet.
     let mut waiting = vec![top.as_str()];
     while let Some(path) = waiting.pop() {
         let Some(below) = children.get(path) else { continue };
@@ -92,8 +92,8 @@ pub(crate) async fn data(client: &Client, path: &str) -> Result<(Option<Bytes>, 
     Ok((or_null(client, path, data).await, stat))
 }
 
-/// Finds out whether empty data is null. Only a multi-read shows that, which servers before 3.6 do
-/// not have.
+/// Determines whether empty data is null. Only a multi-read reveals that, and servers before 3.6 do
+/// not support it.
 pub(crate) async fn or_null(client: &Client, path: &str, data: Bytes) -> Option<Bytes> {
     if !data.is_empty() {
         return Some(data);

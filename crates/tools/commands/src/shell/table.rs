@@ -1,4 +1,4 @@
-//! The table of commands, from which parser, usage, help, completion and dispatch follow.
+//! The command table, from which parsing, usage, help, completion and dispatch are derived.
 
 use crate::shell::command::{Command, Flag, first, only, switch, value};
 use crate::shell::commands::{

@@ -1,24 +1,24 @@
-//! Prints the events of watches while the shell goes on.
+//! Prints watch events in the background while the shell runs.
 //!
-//! zkCli has one watcher for all watches, and ZooKeeper's client calls it once for each event,
-//! however many watches the event meets. So this shell prints each event once, too.
+//! zkCli uses one watcher for all watches, and ZooKeeper's client calls it once per event, however
+//! many watches the event triggers. This shell therefore also prints each event only once.
 
 use crate::shell::show::say;
 use quorate_client::{Client, Event, EventKind, State, Watch};
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, PoisonError};
 
-/// How many events are remembered, to recognize those that another watch has printed already.
+/// How many events are remembered, to detect those that another watch has already printed.
 const REMEMBERED: usize = 64;
 
-/// What a watch is about. The name of the event for its removal depends on that.
+/// The type of a watch, which determines the name of the event for its removal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum On {
-    /// The data of a node, and whether it exists.
+    /// A node's data and existence.
     Data,
     /// The children of a node.
     Children,
-    /// Everything, until the watch is removed.
+    /// All changes, until the watch is removed.
     Persistent,
 }
 
@@ -27,11 +27,11 @@ struct Printed {
     zxid: i64,
     kind: &'static str,
     path: String,
-    /// How many events had been printed when this one was.
+    /// The sequence number of this event among all printed events.
     number: u64,
 }
 
-/// Prints a text above the line that the user is typing.
+/// Prints text above the line that the user is typing.
 pub(crate) type Writer = Box<dyn FnMut(String) + Send>;
 
 /// All watches of the shell. They share one printer.
@@ -41,7 +41,7 @@ pub(crate) struct Watching(Arc<Mutex<Printer>>);
 #[derive(Default)]
 struct Printer {
     is_silent: bool,
-    /// The last events that were printed.
+    /// The most recently printed events.
     printed: VecDeque<Printed>,
     /// The number of events that were printed so far.
     count: u64,
@@ -63,7 +63,7 @@ impl Watching {
         self.with(|printer| printer.is_silent = !on);
     }
 
-    /// From now on events are printed by `writer`.
+    /// Prints all further events through `writer`.
     pub(crate) fn write_by(&self, writer: Writer) {
         self.with(|printer| printer.writer = Some(writer));
     }
@@ -113,9 +113,9 @@ impl Watching {
 }
 
 impl Printer {
-    /// Prints an event, unless another watch has already done so. Servers before 3.9 send no zxid.
-    /// Then an event counts as the same if it was printed after this watch was set, and after its
-    /// last event (`heard`).
+    /// Prints an event, unless another watch has already printed it. Servers before 3.9 send no
+    /// zxid. In that case an event counts as a duplicate if an equal one was printed after this
+    /// watch was set, and after this watch's last event (`heard`).
     fn once(&mut self, kind: &'static str, path: &str, zxid: i64, heard: &mut u64) {
         let same = self.printed.iter().find(|printed| {
             (printed.zxid, printed.kind, printed.path.as_str()) == (zxid, kind, path)
@@ -151,7 +151,7 @@ impl Printer {
     }
 }
 
-/// ZooKeeper's name of an event; `None` if ZooKeeper does not have it.
+/// ZooKeeper's name for an event; `None` if ZooKeeper has no such event.
 pub(crate) fn kind(kind: EventKind, on: On) -> Option<&'static str> {
     Some(match (kind, on) {
         (EventKind::Created, _) => "NodeCreated",
@@ -170,7 +170,8 @@ mod tests {
     use super::Printer;
     use std::sync::mpsc;
 
-    /// How many events were printed of those that two watches, set before, heard in turn.
+    /// Delivers `events`, each a watch index and a zxid, to two existing watches. Returns how many
+    /// were printed.
     fn printed(events: &[(usize, i64)]) -> usize {
         let (sender, printed) = mpsc::channel();
         let writer = Box::new(move |text| sender.send(text).unwrap());

@@ -1,4 +1,4 @@
-//! The file that names the databases.
+//! The file that lists the databases.
 
 use anyhow::{Context, Result, bail};
 use quorate_tx::{MariaDb, Postgres, Setup};
@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use tx_service::{Calls, Database};
 
-/// Databases by their names.
+/// Databases by name.
 #[derive(Debug)]
 pub(crate) struct Databases(pub(crate) BTreeMap<String, Database>);
 
@@ -16,7 +16,8 @@ impl Databases {
         Databases::parse(&text).with_context(|| path.display().to_string())
     }
 
-    /// Reads lines of a name and a URL. A line may have a password: no error repeats it.
+    /// Parses lines that consist of a name and a URL. A line may contain a password, so errors
+    /// never quote it.
     fn parse(text: &str) -> Result<Databases> {
         let text = text.trim_start_matches('\u{feff}');
         let mut databases = BTreeMap::new();

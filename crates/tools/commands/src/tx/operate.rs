@@ -1,4 +1,4 @@
-//! The commands that list and finish transactions. Each returns whether nothing is left in doubt.
+//! The commands that list and finish transactions. Each returns true if nothing is left in doubt.
 
 use crate::tx::{How, show};
 use anyhow::{Context, Result, bail, ensure};
@@ -6,7 +6,7 @@ use quorate_tx::{Coordinator, Domain, Error, Id, Outcome, Status, parse_id, show
 use std::time::Duration;
 use tx_service::{Calls, Doubts, Remedy, outcome_name};
 
-/// A coordinator that begins no transactions.
+/// A coordinator that starts no transactions of its own.
 pub(crate) struct Tool {
     pub(crate) coordinator: Coordinator,
     pub(crate) calls: Calls,
@@ -47,7 +47,7 @@ impl Tool {
         Ok(doubts.is_clean())
     }
 
-    /// Sweeps until nothing is left that any process may finish.
+    /// Runs recovery sweeps until no transaction is left that any process is allowed to finish.
     pub(crate) async fn recover(&self) -> Result<bool> {
         let (mut committed, mut rolled_back) = (0, 0);
         let last = loop {
@@ -143,7 +143,7 @@ impl How {
     }
 }
 
-/// Reads `ID` or `DOMAIN/ID`.
+/// Parses `ID` or `DOMAIN/ID`.
 fn parse(name: &str) -> Result<(Option<Domain>, Id)> {
     let parsed = match name.split_once('/') {
         Some((domain, id)) => Domain::parse(domain).map(Some).zip(parse_id(id)),

@@ -13,26 +13,27 @@ use web::{Port, PortFlags, Speaks, Web};
 pub(crate) struct Serve {
     #[command(flatten)]
     place: Place,
-    /// Address of the API
+    /// Address on which the HTTP API listens
     #[arg(long, value_name = "IP:PORT", default_value = "127.0.0.1:8700")]
     http: SocketAddr,
     #[command(flatten)]
     protection: PortFlags,
-    /// URL at which other servers' clients reach this one [default: that of --http]
+    /// URL at which clients of other servers can reach this server [default: derived from --http]
     #[arg(long, value_name = "URL")]
     url: Option<String>,
     #[command(flatten)]
     services: Services,
-    /// How long any server can tell the outcome of a transaction
+    /// Retention period during which any server can report the outcome of a transaction
     #[arg(long, value_name = "TIME", default_value = "24h", value_parser = crate::connect::duration)]
     keep_outcomes: Duration,
-    /// How long an idempotency key stays valid [default: 1h, or --keep-outcomes if that is less]
+    /// Period for which an idempotency key stays valid [default: 1h, or --keep-outcomes if that is
+    /// less]
     #[arg(long, value_name = "TIME", value_parser = crate::connect::duration)]
     keep_keys: Option<Duration>,
 }
 
 impl Serve {
-    /// Serves until a signal comes.
+    /// Serves until a signal arrives.
     pub(crate) async fn run(&self) -> Result<bool> {
         let (policy, mut limits) = (self.services.policy()?, Limits::default());
         let keep = self.keep_outcomes;
@@ -76,7 +77,7 @@ impl Serve {
             _ = stop.recv() => {}
             _ = interrupt.recv() => {}
         }
-        // What is under way gets some time; others finish the rest.
+        // Transactions in progress get some time to finish; other processes recover the rest.
         tokio::task::spawn_blocking(move || web.stop()).await?;
         coordinator.close(STOP_MAX).await;
         Ok(true)
@@ -84,7 +85,7 @@ impl Serve {
 }
 
 const SWEEP_EVERY: Duration = Duration::from_secs(5);
-/// An answer may take a minute.
+/// A response may take a minute.
 const IDLE_MAX: Duration = Duration::from_secs(120);
 const CONNECTIONS_MAX: usize = 4_096;
 const STOP_MAX: Duration = Duration::from_secs(5);

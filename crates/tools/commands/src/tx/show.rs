@@ -1,11 +1,11 @@
-//! The text of `quorate tx list`.
+//! The text output of `quorate tx list`.
 
 use quorate_tx::{InDoubt, Owner, Waiting};
 use std::fmt::Write;
 use std::time::Duration;
 use tx_service::{Doubts, StuckStep, outcome_name};
 
-/// A table, and below it what needs an operator.
+/// Formats a table of in-doubt branches, followed by the problems that need an operator.
 pub(crate) fn text(doubts: &Doubts) -> String {
     let (survey, mut text) = (&doubts.survey, String::new());
     if doubts.is_clean() {
@@ -42,7 +42,7 @@ pub(crate) fn text(doubts: &Doubts) -> String {
     text
 }
 
-/// What happens next to a branch.
+/// Describes what will happen to a branch next.
 fn next(branch: &InDoubt) -> String {
     let resolve = "see `quorate tx resolve --help`";
     match (branch.outcome.map(outcome_name), &branch.owner) {
@@ -60,7 +60,7 @@ fn next(branch: &InDoubt) -> String {
     }
 }
 
-/// Texts of others must not move the cursor, or look like lines of ours.
+/// Replaces control characters, so that untrusted text cannot move the cursor or fake output lines.
 pub(crate) fn plain(text: &str) -> String {
     text.chars().map(|letter| if letter.is_control() { ' ' } else { letter }).collect()
 }

@@ -1,5 +1,6 @@
-//! `quorate tx watch`: what is in doubt, again and again. People look at it while something is broken,
-//! so it goes on when the ensemble or a database does not, and never leaves an old list on the screen.
+//! `quorate tx watch`: periodically lists in-doubt transactions. Operators use it during outages,
+//! so it keeps running when the ensemble or a database is down, and never leaves a stale list on
+//! the screen.
 
 use crate::tx::{Place, show};
 use anyhow::Result;
@@ -8,7 +9,7 @@ use std::pin::pin;
 use std::time::Duration;
 use tx_service::Policy;
 
-/// Shows a list after each of these pauses, until the process is ended.
+/// Redraws the list with a pause of `every` in between, until the process is terminated.
 pub(crate) async fn run(place: &Place, every: Duration, out: &mut impl Write) -> Result<bool> {
     let tool = place.tool("quorate tx watch", Policy::default()).await?;
     loop {
@@ -25,13 +26,13 @@ pub(crate) async fn run(place: &Place, every: Duration, out: &mut impl Write) ->
     }
 }
 
-/// Clears the screen, as `watch` does.
+/// Clears the screen and prints `text`, as watch(1) does.
 fn draw(out: &mut impl Write, text: &str) -> std::io::Result<()> {
     write!(out, "\x1b[H\x1b[2J{text}")?;
     out.flush()
 }
 
-/// After this time a list is too old to be shown.
+/// If a refresh takes longer than this, the previous list is stale and is cleared.
 const PATIENCE: Duration = Duration::from_secs(3);
 
 #[cfg(test)]
@@ -45,7 +46,7 @@ mod tests {
     use test_env::databases::{Kind, Server};
     use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
-    /// Passes each list on when it is complete.
+    /// Forwards each list once it is complete.
     struct Screen(Vec<u8>, UnboundedSender<String>);
 
     impl Write for Screen {
@@ -97,7 +98,7 @@ mod tests {
         postgres.run(&format!("ROLLBACK PREPARED '{name}'")).unwrap();
         shows(&mut screens, "nothing is in doubt").await;
 
-        // Nobody reads any more.
+        // The output has no reader any more.
         drop(screens);
         assert!(watch.await.unwrap().is_err());
     }

@@ -1,4 +1,4 @@
-//! The commands that ask a running agent, over its HTTP API.
+//! The commands that query or control a running agent through its HTTP API.
 
 use agent::Explained;
 use clap::{Args, Subcommand, ValueEnum};
@@ -12,44 +12,45 @@ use web::http::{Method, Request};
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Command {
-    /// List all agents
+    /// List all agents in the cluster
     Members {
-        /// Those that connect data centres
+        /// List the agents of the WAN pool, which connects datacenters
         #[arg(long)]
         wan: bool,
         #[command(flatten)]
         agent: Agent,
     },
-    /// List the keys of all agents, or replace one while they go on: install, use, remove
+    /// List the encryption keys of all agents, or rotate a key without downtime: install, use, then
+    /// remove
     Keys {
-        /// What to do with a key; all are listed if this is left out
+        /// The operation to perform on the key; if omitted, all keys are listed
         #[arg(value_enum, requires = "key")]
         act: Option<KeyAct>,
-        /// A key, as `quorate agent keygen` prints it
+        /// A key, as printed by `quorate agent keygen`
         key: Option<String>,
         #[command(flatten)]
         agent: Agent,
     },
     /// List all services, with the tags of their instances
     Services(Agent),
-    /// Say for each instance of a service why callers are told of it, or not
+    /// Explain why each instance of a service is or is not returned to callers
     Why {
         /// Name of the service
         service: String,
         #[command(flatten)]
         agent: Agent,
     },
-    /// Have an agent join others
+    /// Make an agent join a cluster
     Join {
-        /// One of the others
+        /// Address of any agent in the cluster to join
         #[arg(value_name = "HOST[:PORT]")]
         address: String,
         #[command(flatten)]
         agent: Agent,
     },
-    /// Have an agent leave the others, and end
+    /// Make an agent leave the cluster gracefully and exit
     Leave(Agent),
-    /// Say of a failed agent that it will not come back
+    /// Mark a failed agent as having left permanently
     ForceLeave {
         /// Name of the failed agent
         name: String,
@@ -58,10 +59,10 @@ pub(super) enum Command {
     },
 }
 
-/// Which agent is asked.
+/// The agent to send the request to.
 #[derive(Debug, Args)]
 pub(super) struct Agent {
-    /// Address of its HTTP API
+    /// Address of the agent's HTTP API
     #[arg(long, value_name = "HOST:PORT | URL", default_value = "127.0.0.1:8500")]
     http: String,
     #[command(flatten)]
@@ -82,15 +83,15 @@ struct Member {
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
 pub(super) enum KeyAct {
-    /// Have all agents accept a new key
+    /// Make all agents accept a new key
     Install,
-    /// Have all agents encrypt with it
+    /// Make all agents encrypt with the key
     Use,
-    /// Have them accept it no more
+    /// Make all agents stop accepting the key
     Remove,
 }
 
-/// How many agents of a data centre have which keys.
+/// For one datacenter, the number of agents that have each key.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 struct Census {
@@ -143,7 +144,7 @@ fn print(command: &Command, out: &mut impl Write) -> Result<(), Failure> {
 }
 
 impl Agent {
-    /// Prints what an endpoint answers: as it is, or for people.
+    /// Prints the response of an endpoint, as raw JSON or in human-readable form.
     fn list<T: DeserializeOwned, W: Write>(
         &self,
         path: &str,
@@ -176,7 +177,7 @@ impl Agent {
 fn members(mut members: Vec<Member>, out: &mut impl Write) -> io::Result<()> {
     members.sort_by(|a, b| a.name.cmp(&b.name));
     for Member { name, addr, port, status } in members {
-        // The numbers are Serf's.
+        // These are Serf's status codes.
         let status = match status {
             1 => "alive",
             2 => "leaving",
@@ -233,12 +234,12 @@ fn why(instances: Vec<Explained>, out: &mut impl Write) -> io::Result<()> {
     Ok(())
 }
 
-/// Text that others have written, without what a terminal would take for commands.
+/// Replaces control characters in untrusted text, so that a terminal cannot interpret them.
 fn shown(text: &str) -> String {
     text.chars().map(|char| if char.is_control() { '\u{fffd}' } else { char }).collect()
 }
 
-/// A name as a part of an address.
+/// Percent-encodes a name for use in a URL path.
 fn encoded(name: &str) -> String {
     let byte = |byte: u8| match byte {
         b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' | b'.' | b'_' | b'~' => {
@@ -249,9 +250,9 @@ fn encoded(name: &str) -> String {
     name.bytes().map(byte).collect()
 }
 
-/// The keys of the cluster.
+/// The endpoint for the cluster's keyring.
 const KEYRING: &str = "/v1/operator/keyring";
-/// How long an agent may take for an answer.
+/// The timeout for an agent's response.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 #[cfg(test)]

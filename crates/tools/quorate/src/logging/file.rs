@@ -1,9 +1,9 @@
-//! A log file that is renamed when it has grown to its limit, with a number of old ones beside it:
-//! `quorate.log`, `quorate.log.1`, and so on, the oldest with the highest number.
+//! A log file that is rotated when it reaches its size limit. A number of old files are kept:
+//! `quorate.log`, `quorate.log.1`, and so on, where the oldest has the highest number.
 //!
-//! Guarantee: a line is whole in one file. While the file cannot be written, because its disk is
-//! full or its folder cannot be made, the lines go to standard error, and the file is tried again
-//! every second. No error here reaches the threads that log.
+//! Invariant: a line is never split across files. While the file cannot be written, because its
+//! disk is full or its directory cannot be created, lines go to standard error and the file is
+//! retried every second. No error here reaches the threads that log.
 
 use super::output::Output;
 use clap::Args;
@@ -15,18 +15,18 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-/// How log files grow and are kept.
+/// Log rotation settings.
 #[derive(Clone, Copy, Debug, Args)]
 pub(crate) struct Rotation {
-    /// Size at which a log file is renamed and a new one begun, as 64M; 0 is never
+    /// Size at which a log file is rotated, such as 64M; 0 disables rotation
     #[arg(long = "log-size", value_name = "SIZE", default_value = "64M", value_parser = size)]
     pub(crate) size_max: u64,
-    /// How many old files are kept beside each log file
+    /// Number of rotated files to keep for each log
     #[arg(long = "log-keep", value_name = "N", default_value_t = 10)]
     pub(crate) keep: u32,
 }
 
-/// Reads a number of bytes, with K, M or G for the powers of 1024.
+/// Parses a number of bytes, with an optional suffix K, M or G for powers of 1024.
 fn size(text: &str) -> Result<u64, String> {
     let digits = text.trim_end_matches(|c: char| !c.is_ascii_digit());
     let unit = match &text[digits.len()..] {
@@ -40,29 +40,29 @@ fn size(text: &str) -> Result<u64, String> {
     number.checked_mul(unit).ok_or_else(|| "it is too large".to_owned())
 }
 
-/// Has all log files opened anew before their next line: logrotate has renamed them.
+/// Makes all log files reopen before their next line, after logrotate has renamed them.
 pub(super) fn reopen_all() {
     GENERATION.fetch_add(1, Ordering::Relaxed);
 }
 
-/// How often the log files were to be opened anew.
+/// The number of reopen requests so far.
 static GENERATION: AtomicU64 = AtomicU64::new(0);
 
-/// A log file, for the thread that writes it.
+/// A log file, owned by the thread that writes it.
 pub(super) struct LogFile {
     path: PathBuf,
     rotation: Rotation,
     open: Option<Open>,
-    /// When the file is tried again after an error.
+    /// When the file is retried after an error.
     retry_at: Option<Instant>,
-    /// Takes the lines while the file does not.
+    /// Receives the lines while the file cannot be written.
     stderr: Output,
 }
 
 struct Open {
     file: File,
     size: u64,
-    /// The size at which the next file is begun.
+    /// The size at which the file is rotated.
     size_max: u64,
     generation: u64,
 }
@@ -72,8 +72,8 @@ impl LogFile {
         LogFile { path, rotation, open: None, retry_at: None, stderr }
     }
 
-    /// Writes as many of the lines as the present file has room for, at least one. Returns how many
-    /// bytes that were.
+    /// Writes as many lines as fit into the current file, but at least one. Returns the number of
+    /// bytes written.
     fn try_write(&mut self, lines: &[u8]) -> io::Result<usize> {
         let generation = GENERATION.load(Ordering::Relaxed);
         let mut open = match self.open.take().filter(|open| open.generation == generation) {
@@ -83,7 +83,7 @@ impl LogFile {
         if open.size > 0 && open.room_for(lines) == 0 {
             open = match self.rotate() {
                 Ok(()) => open_file(&self.path, self.rotation, generation)?,
-                // It goes on growing, and is renamed at the next multiple of its limit.
+                // Rotation failed: let the file grow by another limit, and then try again.
                 Err(_) => Open { size_max: open.size + self.rotation.size_max, ..open },
             };
         }
@@ -97,7 +97,7 @@ impl LogFile {
         Ok(count)
     }
 
-    /// Gives every file the next number, and removes the one that is too many.
+    /// Renames every file to the next higher number, and drops the oldest file beyond the limit.
     fn rotate(&self) -> io::Result<()> {
         let Some(last) = self.rotation.keep.checked_sub(1) else {
             return fs::remove_file(&self.path);
@@ -113,7 +113,7 @@ impl LogFile {
 }
 
 impl Write for LogFile {
-    /// Takes whole lines, and never fails.
+    /// Accepts only complete lines, and never fails.
     fn write(&mut self, lines: &[u8]) -> io::Result<usize> {
         if self.retry_at.is_none_or(|at| Instant::now() >= at) {
             match self.try_write(lines) {
@@ -145,7 +145,7 @@ impl Write for LogFile {
 }
 
 impl Open {
-    /// How many bytes of whole lines this file can take.
+    /// How many bytes of complete lines fit into this file.
     fn room_for(&self, lines: &[u8]) -> usize {
         let room = self.size_max.saturating_sub(self.size);
         let room = usize::try_from(room).unwrap_or(usize::MAX).min(lines.len());
@@ -166,8 +166,8 @@ fn numbered(path: &Path, number: u32) -> PathBuf {
     PathBuf::from(name)
 }
 
-/// Opens or makes the file, and its folder. A line that was cut off, by a full disk or a crash,
-/// stays alone on its line.
+/// Opens or creates the file and its directory. If a full disk or a crash truncated the last line,
+/// terminates it so that the next line starts cleanly.
 fn open_file(path: &Path, rotation: Rotation, generation: u64) -> io::Result<Open> {
     if let Some(folder) = path.parent() {
         fs::create_dir_all(folder)?;
@@ -190,9 +190,9 @@ fn open_file(path: &Path, rotation: Rotation, generation: u64) -> io::Result<Ope
     Ok(Open { file, size, size_max, generation })
 }
 
-/// How long a file that could not be written is left alone.
+/// How long to wait before retrying a file that could not be written.
 const RETRY: Duration = Duration::from_secs(1);
-/// The log names clients and paths, which are nobody's business but the operators'.
+/// The log contains client addresses and paths, which only operators should see.
 const FILE_MODE: u32 = 0o640;
 
 #[cfg(test)]

@@ -1,10 +1,11 @@
-//! The queue between threads that log and standard error. No thread waits for stderr, or fails
+//! The queue between logging threads and standard error. No thread blocks on stderr, or fails
 //! because of it.
 //!
 //! Standard error may be a file on a full disk, or a pipe that no process reads (a slow log driver,
-//! Ctrl-S on a terminal). A thread that serves clients leaves its line in the queue and goes on,
-//! and the thread of this module writes it. Guarantee: a line is either written whole or counted as
-//! lost, and the number of lost lines is logged as soon as stderr works again.
+//! Ctrl-S on a terminal). A thread that serves clients only enqueues its line, and this module's
+//! thread writes it.
+//! Invariant: a line is either written completely or counted as lost, and the number of lost lines
+//! is logged as soon as stderr works again.
 
 use std::io::{self, ErrorKind, Write};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
@@ -12,19 +13,19 @@ use std::thread::ThreadId;
 use std::time::{Duration, Instant};
 use tracing_subscriber::fmt::MakeWriter;
 
-/// A handle of the queue.
+/// A handle to the queue.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Output(Arc<Shared>);
 
 #[derive(Debug, Default)]
 struct Shared {
     queue: Mutex<Queue>,
-    /// Wakes the writing thread when there is a line.
+    /// Wakes the writer thread when a line is queued.
     filled: Condvar,
-    /// Wakes threads that flush, when all lines are written or lost.
+    /// Wakes flushing threads when all lines are written or lost.
     written: Condvar,
-    /// The writing thread. Its own lines are taken even if the queue is full, since one of them
-    /// says how many others were lost.
+    /// The writer thread. Its own lines are accepted even if the queue is full, since one of them
+    /// reports how many lines were lost.
     writer: OnceLock<ThreadId>,
 }
 
@@ -37,22 +38,22 @@ struct Queue {
     is_writing: bool,
 }
 
-/// Log lines, one after the other in one buffer.
+/// Log lines, concatenated in one buffer.
 #[derive(Debug, Default)]
 struct Lines {
     bytes: Vec<u8>,
-    /// The end of each line. A message may have line breaks of its own, so the buffer alone does
-    /// not show it.
+    /// The end offset of each line. A message may contain line breaks, so the buffer alone does not
+    /// show where lines end.
     ends: Vec<usize>,
 }
 
 impl Output {
-    /// Starts the thread that writes to `to`. When lines were lost and writing works again, the
-    /// thread calls `report` with their number and the cause. `report` logs that like any other
+    /// Starts the thread that writes to `to`. When writing works again after lines were lost, the
+    /// thread calls `report` with their number and the cause. `report` logs this like any other
     /// message.
     ///
     /// # Errors
-    /// If the system refuses a thread.
+    /// If the thread cannot be created.
     pub(super) fn start(
         to: impl Write + Send + 'static,
         report: impl Fn(u64, &str) + Send + 'static,
@@ -100,7 +101,7 @@ impl Output {
         let mut is_torn = false;
         loop {
             self.take(&mut lines);
-            // After a line that was written in part, the next one begins on a new line.
+            // After a partially written line, start the next one on a new line.
             let written = if is_torn { write_counted(&mut to, b"\n") } else { (0, Ok(())) };
             let (count, result) = match written {
                 (_, Ok(())) => write_counted(&mut to, &lines.bytes),
@@ -140,7 +141,7 @@ impl Output {
         queue.is_writing = true;
     }
 
-    /// How many lines were lost before the next one, and why.
+    /// Returns and resets the number of lost lines and the cause.
     fn take_lost(&self) -> (u64, String) {
         let mut queue = self.lock();
         (std::mem::take(&mut queue.lost), std::mem::take(&mut queue.cause))
@@ -180,7 +181,7 @@ impl Write for &Output {
     }
 }
 
-/// Writes all bytes. After an error it also returns how many were written before.
+/// Writes all bytes. Also returns how many were written, even after an error.
 fn write_counted(to: &mut impl Write, bytes: &[u8]) -> (usize, io::Result<()>) {
     let mut written = 0;
     while written < bytes.len() {
@@ -194,9 +195,9 @@ fn write_counted(to: &mut impl Write, bytes: &[u8]) -> (usize, io::Result<()>) {
     (written, Ok(()))
 }
 
-/// The most bytes in the queue, which are about 7,000 lines.
+/// The maximum size of the queue in bytes, enough for about 7,000 lines.
 const QUEUE_SIZE_MAX: usize = 1024 * 1024;
-/// The memory that an empty queue keeps, in bytes.
+/// The capacity that an empty queue retains, in bytes.
 const QUEUE_SIZE_KEPT: usize = 64 * 1024;
 
 #[cfg(test)]
@@ -207,7 +208,8 @@ mod tests {
     use std::sync::{Arc, Mutex};
     use std::time::Duration;
 
-    /// A file that takes so many bytes, and then has no space until it is given more.
+    /// A file that accepts a limited number of bytes, and is then full until it is given more
+    /// space.
     #[derive(Clone, Default)]
     struct Small(Arc<Mutex<(Vec<u8>, usize)>>);
 
@@ -262,13 +264,13 @@ mod tests {
         assert!(reported.try_recv().is_err(), "it is said once");
     }
 
-    /// A pipe that takes nothing before the other side of the first channel is gone.
+    /// A pipe that blocks until the sender of the first channel is dropped.
     struct Stuck(Receiver<()>, Sender<usize>);
 
     impl Write for Stuck {
         fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
             let _ = self.0.recv();
-            let _ = self.1.send(bytes.len()); // nobody need look
+            let _ = self.1.send(bytes.len()); // the receiver is optional
             Ok(bytes.len())
         }
 
@@ -284,12 +286,12 @@ mod tests {
         let output = Output::start(Stuck(may_go, sizes), |_, _| {}).unwrap();
         let line = [b'x'; 1024];
         let fit = QUEUE_SIZE_MAX / line.len();
-        // One line at least is with the thread, and all others in the queue, or lost.
+        // The writer thread holds at least one line. All other lines are queued or lost.
         (0..2 * fit).for_each(|_| output.leave(&line));
         output.flush(Duration::from_millis(1));
         let lost = usize::try_from(output.lock().lost).unwrap();
         assert!(lost > 0 && lost <= fit, "{lost}");
-        // The thread took the first line alone, or some more, or all at once.
+        // The writer thread may have taken only the first line, several lines, or all of them.
         drop(go);
         let mut left = (2 * fit - lost) * line.len();
         while left > 0 {

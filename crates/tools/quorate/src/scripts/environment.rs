@@ -1,5 +1,6 @@
-//! Finds the files that ZooKeeper's scripts work with, by the rules of `zkEnv.sh`: from the
-//! environment, from the scripts in the configuration directory, and from where the script itself lies.
+//! Locates the files that ZooKeeper's scripts use, by the rules of `zkEnv.sh`: from the
+//! environment, from the scripts in the configuration directory, and from the location of the
+//! invoked script.
 
 use crate::sources::{start_scripts, variable};
 use config::{Script, client_flags, variable_after};
@@ -14,13 +15,13 @@ pub(super) struct Environment {
     /// The directory with the scripts (`ZOOCFGDIR`).
     pub(super) config_dir: PathBuf,
     scripts: Vec<Script>,
-    /// The folder above that of the script.
+    /// The parent of the script's directory.
     prefix: PathBuf,
 }
 
 impl Environment {
-    /// `called` is the path by which the script was called, `folder` the value of `--config`, and
-    /// `file` the configuration that was named behind the verb.
+    /// Locates the files. `called` is the path by which the script was invoked, `folder` the value
+    /// of `--config`, and `file` the configuration file given after the verb.
     pub(super) fn find(called: &Path, folder: Option<&str>, file: Option<&str>) -> Environment {
         let prefix = folder_of(called).join("..");
         let given = folder.map(str::to_owned).or_else(|| variable("ZOOCFGDIR"));
@@ -28,24 +29,25 @@ impl Environment {
         let scripts = start_scripts(&folder);
         let named = file.map(str::to_owned).or_else(|| set(&scripts, "ZOOCFG"));
         let named = named.unwrap_or_else(|| "zoo.cfg".to_owned());
-        // A path is a path; a mere name is in the folder.
+        // A path is used as it is; a bare file name is relative to the configuration directory.
         let config = if named.contains('/') { PathBuf::from(named) } else { folder.join(named) };
         Environment { config, config_dir: folder, scripts, prefix }
     }
 
-    /// A variable of the scripts, if it is set and not empty.
+    /// The value of a variable after the scripts have been applied, if it is set and not empty.
     pub(super) fn variable(&self, name: &str) -> Option<String> {
         set(&self.scripts, name)
     }
 
-    /// The variables with JVM flags for clients. It prints warnings about flags that it cannot read.
+    /// The variables that hold JVM flags for clients. Prints warnings about flags that cannot be
+    /// parsed.
     pub(super) fn client_flags(&self) -> BTreeMap<&'static str, String> {
         let (values, warnings) = client_flags(&variable, &self.scripts);
         warnings.iter().for_each(|warning| eprintln!("warning: {warning}"));
         values.into_iter().collect()
     }
 
-    /// The folder for logs.
+    /// The log directory.
     pub(super) fn log_dir(&self) -> PathBuf {
         let given = self.variable("ZOO_LOG_DIR").map(PathBuf::from);
         given.unwrap_or_else(|| self.prefix.join("logs"))
@@ -63,7 +65,7 @@ fn set(scripts: &[Script], name: &str) -> Option<String> {
     Some(variable_after(&variable, scripts, name)).filter(|value| !value.is_empty())
 }
 
-/// The folder of a script; a mere name was found by `PATH`.
+/// The directory of a script. A bare name is looked up in `PATH`.
 fn folder_of(called: &Path) -> PathBuf {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let found = match called.parent() {
@@ -74,7 +76,8 @@ fn folder_of(called: &Path) -> PathBuf {
     folder.canonicalize().unwrap_or(folder)
 }
 
-/// The first folder that exists: that of an unpacked archive, or that of a package.
+/// The first configuration directory that exists: that of an unpacked archive, or that of a
+/// package.
 fn default_folder(prefix: &Path) -> PathBuf {
     let beside = [prefix.join("conf"), prefix.join("etc/zookeeper")];
     let installed = ["/etc/quorate", "/etc/zookeeper/conf", "/etc/zookeeper"].map(PathBuf::from);
@@ -82,7 +85,7 @@ fn default_folder(prefix: &Path) -> PathBuf {
     folders.find(|folder| folder.is_dir()).unwrap_or_else(|| prefix.join("conf"))
 }
 
-/// Splits off `--config DIR`, which `zkEnv.sh` takes before a script's own arguments.
+/// Splits off `--config DIR`, which `zkEnv.sh` accepts before a script's own arguments.
 pub(super) fn split_config_dir(words: &[String]) -> (Option<&str>, &[String]) {
     match words {
         [flag, dir, rest @ ..] if flag == "--config" => (Some(dir), rest),

@@ -1,7 +1,7 @@
-//! The file with the number of a server's process, and the process itself.
+//! A server's pid file, and the process that it refers to.
 //!
-//! Guarantee: only a server of this binary, with the same `zoo.cfg`, is ever signalled. A number
-//! that the system has meanwhile given to another process is recognised as old.
+//! Invariant: only a server of this binary with the same `zoo.cfg` is ever signalled. A pid that
+//! the system has reused for another process is detected as stale.
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fd::OwnedFd;
@@ -11,21 +11,22 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// Where the number stands.
+/// The path of a pid file.
 #[derive(Debug)]
 pub(super) struct PidFile(pub(super) PathBuf);
 
-/// A server that runs.
+/// A running server.
 #[derive(Debug)]
 pub(super) struct Running {
     pub(super) pid: u32,
-    /// Stands for this very process, even if its number is given to another one.
+    /// A pidfd, which refers to this exact process even if its pid is reused.
     handle: OwnedFd,
 }
 
 impl PidFile {
-    /// The server whose number the file has, if it runs `config`. The error is for people: the file
-    /// or the process cannot be looked at, or the process is something else.
+    /// Returns the server whose pid is in the file, if it is running with `config`. The error is a
+    /// message for the operator: the file or the process cannot be inspected, or the process is not
+    /// that server.
     pub(super) fn running(&self, config: &Path) -> Result<Option<Running>, String> {
         let path = self.0.display();
         let text = match std::fs::read_to_string(&self.0) {
@@ -36,11 +37,11 @@ impl PidFile {
         let number = text.trim().parse().ok().filter(|pid: &i32| *pid > 0);
         let pid = number.and_then(Pid::from_raw).ok_or(format!("{path}: it holds no process"))?;
         let Ok(handle) = pidfd_open(pid, PidfdFlags::empty()) else { return Ok(None) };
-        // The handle came first: what /proc says now is said of the process that it stands for.
+        // The pidfd was opened first, so /proc now describes the process that the pidfd refers to.
         let command = std::fs::read(format!("/proc/{pid}/cmdline"));
         let command = command.map_err(|error| format!("process {pid}: {error}"))?;
         if command.is_empty() {
-            return Ok(None); // it has ended, and its parent has not noticed yet
+            return Ok(None); // a zombie: it has exited, but was not reaped yet
         }
         if !is_server(&command, config) {
             let config = config.display();
@@ -51,7 +52,7 @@ impl PidFile {
 }
 
 impl Running {
-    /// Asks the server to stop, and waits for its end; returns whether it came in time.
+    /// Sends SIGTERM, and waits for the server to exit. Returns whether it exited in time.
     pub(super) fn stop(&self, at_most: Duration) -> io::Result<bool> {
         pidfd_send_signal(&self.handle, Signal::TERM)?;
         let mut ended = [PollFd::new(&self.handle, PollFlags::IN)];
@@ -60,8 +61,8 @@ impl Running {
     }
 }
 
-/// Whether the words of a command line, each with a null byte behind it, are those of
-/// `quorate serve` with this configuration.
+/// Whether a command line, given as NUL-terminated arguments, is that of `quorate serve` with this
+/// configuration.
 fn is_server(command: &[u8], config: &Path) -> bool {
     let words: Vec<&[u8]> = command.split(|byte| *byte == 0).collect();
     let config = std::path::absolute(config).unwrap_or_else(|_| config.to_owned());

@@ -1,4 +1,4 @@
-//! Asks a server how it is, by the four-letter word `srvr`, on whatever its port speaks.
+//! Queries a server's status with the four-letter word `srvr`, over plaintext or TLS.
 
 use quorate_client::Properties;
 use std::collections::BTreeMap;
@@ -7,8 +7,8 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-/// The answer of the server. `tls_flags` are the variables with the settings of ZooKeeper's clients,
-/// if the port speaks TLS.
+/// Returns the server's response. If the port uses TLS, `tls_flags` holds the variables with the
+/// ZooKeeper client settings.
 pub(super) fn srvr(
     host: &str,
     port: u16,
@@ -42,7 +42,7 @@ async fn exchange(mut stream: impl AsyncRead + AsyncWrite + Unpin) -> io::Result
     stream.write_all(b"srvr").await?;
     let mut answer = Vec::new();
     match stream.read_to_end(&mut answer).await {
-        // A server may close without the farewell of TLS.
+        // A server may close the connection without a TLS close_notify.
         Err(error) if error.kind() != io::ErrorKind::UnexpectedEof => return Err(error),
         Ok(_) | Err(_) => {}
     }
@@ -51,5 +51,5 @@ async fn exchange(mut stream: impl AsyncRead + AsyncWrite + Unpin) -> io::Result
 
 const WITHOUT_TLS: &str = "this port speaks only TLS: CLIENT_JVMFLAGS must have \
     -Dzookeeper.client.secure=true and the trust store, -Dzookeeper.ssl.trustStore.location=FILE";
-/// How long the server may take to accept and to answer.
+/// The timeout for connecting and receiving the response.
 const ANSWER_MAX: Duration = Duration::from_secs(5);

@@ -1,8 +1,10 @@
-//! `zkServer.sh`: starts a server in the background, stops it, and asks it how it is.
+//! `zkServer.sh`: starts a server in the background, stops it, and queries its status.
 //!
-//! Its words and exit codes are those of ZooKeeper's script, for other scripts look for them.
-//! Deviations: `start` waits until the server listens or has ended, at most a second; `stop` waits
-//! until it has ended, and never signals a process that is no server of this configuration.
+//! Its messages and exit codes match those of ZooKeeper's script, because other scripts depend on
+//! them.
+//! Deviations: `start` waits up to one second until the server is listening or has exited. `stop`
+//! waits until the server has exited, and never signals a process that is not a server with this
+//! configuration.
 
 use super::Called;
 use super::environment::{Environment, split_config_dir};
@@ -59,7 +61,7 @@ fn done(text: &str) -> Called {
     Called::Done(0)
 }
 
-/// A server as its files describe it.
+/// A server, as described by its configuration files.
 struct Server {
     config: PathBuf,
     environment: Environment,
@@ -84,19 +86,19 @@ impl Server {
         Ok(PidFile(self.load()?.config.storage.data_dir.join("zookeeper_server.pid")))
     }
 
-    /// The log, which is rotated.
+    /// The log file, which is rotated.
     fn log_file(&self) -> PathBuf {
         let name = self.environment.variable("ZOO_LOG_FILE");
         let name = name.unwrap_or_else(|| format!("{}.log", self.environment.log_name()));
         self.environment.log_dir().join(name)
     }
 
-    /// What the server says outside of its log, such as why it did not start.
+    /// The file for the server's output outside its log, such as the reason why it did not start.
     fn out_file(&self) -> PathBuf {
         self.environment.log_dir().join(format!("{}.out", self.environment.log_name()))
     }
 
-    /// What `quorate serve` needs to find the same files.
+    /// The arguments that `quorate serve` needs to find the same files.
     fn arguments(&self) -> [&Path; 3] {
         [&self.config, Path::new("--config-dir"), &self.environment.config_dir]
     }
@@ -132,7 +134,7 @@ impl Server {
         }
     }
 
-    /// Starts the server, notes its number, and waits for the first sign of life or death.
+    /// Starts the server, writes its pid file, and waits until it reports its status or exits.
     fn spawn(&self, file: &PidFile) -> io::Result<()> {
         let name = format!("quorate-start-{}", std::process::id());
         let signs = UnixDatagram::bind_addr(&SocketAddr::from_abstract_name(&name)?)?;
@@ -140,7 +142,7 @@ impl Server {
         [out.parent(), file.0.parent()].into_iter().flatten().try_for_each(create_dir_all)?;
         let output = File::create(&out)?;
         let mut command = self.command()?;
-        // In a group of its own it survives the terminal, and is not stopped from there.
+        // In its own process group, the server outlives the terminal and gets no signals from it.
         command.process_group(0).env(notify::VARIABLE, format!("@{name}"));
         command.stdin(Stdio::null()).stdout(output.try_clone()?).stderr(output);
         let mut child = command.spawn()?;
@@ -201,8 +203,8 @@ impl Server {
     }
 }
 
-/// Waits until the server listens, or has run for as long as ZooKeeper's script waits. `false` if it
-/// has ended.
+/// Waits until the server is listening, or has run for as long as ZooKeeper's script waits. Returns
+/// `false` if it has exited.
 fn lives(child: &mut Child, signs: &UnixDatagram) -> io::Result<bool> {
     let until = Instant::now() + START_MAX;
     signs.set_read_timeout(Some(LOOK_EVERY))?;
@@ -218,9 +220,10 @@ fn lives(child: &mut Child, signs: &UnixDatagram) -> io::Result<bool> {
     Ok(child.try_wait()?.is_none())
 }
 
-/// How long `start` waits for a sign of the server. With much data a start takes longer.
+/// How long `start` waits for a notification from the server. Startup with a lot of data takes
+/// longer.
 const START_MAX: Duration = Duration::from_secs(1);
-/// How often it looks whether the server has ended.
+/// How often `start` checks whether the server has exited.
 const LOOK_EVERY: Duration = Duration::from_millis(20);
-/// How long `stop` waits for the server's end: a snapshot may be under way.
+/// How long `stop` waits for the server to exit. A snapshot may be in progress.
 const STOP_MAX: Duration = Duration::from_mins(1);

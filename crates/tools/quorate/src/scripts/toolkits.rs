@@ -1,5 +1,5 @@
-//! ZooKeeper's tools for files: their options, as commands of `quorate inspect` and
-//! `quorate purge`.
+//! ZooKeeper's file tools: translates their options to `quorate inspect` and `quorate purge`
+//! commands.
 
 use super::Called;
 use super::environment::Environment;
@@ -8,15 +8,15 @@ use std::io;
 use std::path::Path;
 use std::process::Command;
 
-/// `zkTxnLogToolkit.sh`: prints a log; with `-r` it mends the checksums of a copy, and with
-/// `-c -z ZXID` it cuts a copy behind that transaction.
+/// `zkTxnLogToolkit.sh`: prints a log. With `-r` it repairs the checksums in a copy, and with `-c
+/// -z ZXID` it truncates a copy after that transaction.
 pub(super) fn log(words: &[String]) -> Called {
     let (mut print, mut files, mut mends, mut chops, mut zxid) =
         (Vec::new(), Vec::new(), false, false, None);
     let mut rest = words.iter();
     while let Some(word) = rest.next() {
         match word.as_str() {
-            // No question is asked, for the log itself stays as it is.
+            // No confirmation is needed, because the original log is not modified.
             "-d" | "--dump" | "-y" | "--yes" => {}
             "-v" | "--verbose" => print.push("--verbose"),
             "-r" | "--recover" => mends = true,
@@ -33,7 +33,7 @@ pub(super) fn log(words: &[String]) -> Called {
     }
 }
 
-/// Repairs a copy of a log, which has one more extension.
+/// Repairs a copy of a log. The copy's name is the log's name with `extension` appended.
 fn on_copy(file: &str, extension: &str, way: &[&str]) -> Called {
     let copy = format!("{file}.{extension}");
     let backup = format!("{copy}.backup");
@@ -67,8 +67,8 @@ pub(super) fn snapshot(words: &[String]) -> Called {
     Called::quorate(&["inspect", "snapshot"], &ours.collect::<Vec<_>>())
 }
 
-/// `zkCleanup.sh [--config DIR] [LOG_DIR [DATA_DIR]] -n COUNT`: removes old snapshots and logs, of
-/// the folders that are named or else of `zoo.cfg`.
+/// `zkCleanup.sh [--config DIR] [LOG_DIR [DATA_DIR]] -n COUNT`: removes old snapshots and logs from
+/// the given directories, or else from those in `zoo.cfg`.
 pub(super) fn cleanup(called: &Path, words: &[String]) -> Called {
     let words: Vec<&str> = words.iter().map(String::as_str).collect();
     let (folder, words) = match words.as_slice() {

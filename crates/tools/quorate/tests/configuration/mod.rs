@@ -1,12 +1,12 @@
-//! Tests how a server reads the files that people have: folders with characters beyond ASCII,
-//! links, and the flags of ZooKeeper's start script.
+//! Tests how a server reads real-world configuration: non-ASCII directory names, symbolic links,
+//! and the flags of ZooKeeper's start script.
 
 use std::fs;
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
-/// A folder with a `zoo.cfg`.
+/// A temporary directory with a `zoo.cfg`.
 struct Home(tempfile::TempDir);
 
 impl Home {
@@ -18,7 +18,7 @@ impl Home {
         self.0.path().join(name)
     }
 
-    /// Writes `zoo.cfg`, in which `~` stands for this folder.
+    /// Writes `zoo.cfg`, replacing `~` with the path of this directory.
     fn write(&self, lines: &str) {
         let text = format!("clientPort=0\nclientPortAddress=127.0.0.1\n{lines}\n");
         let text = text.replace('~', self.0.path().to_str().unwrap());
@@ -34,7 +34,7 @@ impl Home {
         command
     }
 
-    /// Starts the server, stops it once it serves, and returns its output until then.
+    /// Starts the server, stops it once it is serving, and returns its output up to that point.
     fn serve(&self, command: &mut Command) -> String {
         let mut child = command.stderr(Stdio::piped()).spawn().unwrap();
         let mut log = BufReader::new(child.stderr.take().unwrap());
@@ -69,7 +69,7 @@ fn is_filled(dir: &Path) -> bool {
     fs::read_dir(dir).is_ok_and(|mut entries| entries.next().is_some())
 }
 
-/// The name in the file, and the folder that ZooKeeper makes of it.
+/// The name as written in the file, and the directory name that ZooKeeper decodes from it.
 const WRITTEN: &str = "d\u{e4}ten";
 const OF_ZOOKEEPER: &str = "d\u{c3}\u{a4}ten";
 

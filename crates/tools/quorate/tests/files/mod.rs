@@ -1,5 +1,5 @@
-//! Tests the files that a server logs to: they are renamed when they are full or when an operator
-//! does it, and a folder that cannot be made stops nobody.
+//! Tests a server's log files: they are rotated when full or reopened after an operator renames
+//! them, and a log directory that cannot be created does not stop the server.
 
 use super::{Client, command};
 use rustix::process::{Pid, Signal, kill_process};
@@ -8,7 +8,7 @@ use std::path::Path;
 use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
 
-/// Waits until the file has the text, and returns all of it.
+/// Waits until the file contains `text`, and returns its whole content.
 fn wait_for(path: &Path, text: &str) -> String {
     let until = Instant::now() + Duration::from_mins(1);
     loop {
@@ -17,7 +17,7 @@ fn wait_for(path: &Path, text: &str) -> String {
             return found;
         }
         assert!(Instant::now() < until, "no {text:?} in {}: {found}", path.display());
-        std::thread::sleep(Duration::from_millis(10)); // another process writes
+        std::thread::sleep(Duration::from_millis(10)); // poll: another process writes it
     }
 }
 
@@ -77,7 +77,8 @@ fn without_its_folder_the_log_is_on_stderr_and_clients_are_served() {
     assert!(log.contains("serving") && log.contains("Exiting normally"), "{log}");
 }
 
-/// Reads stderr until the server serves, uses it, and returns all that it said.
+/// Reads stderr until the server is serving, sends it a request, stops it, and returns all its
+/// output.
 fn end_when_served(mut child: Child) -> String {
     use std::io::{BufRead, BufReader, Read};
     let mut stderr = BufReader::new(child.stderr.take().unwrap());

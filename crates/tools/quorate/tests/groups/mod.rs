@@ -1,4 +1,5 @@
-//! Tests `quorate ring` as processes: members that talk, and what they say of their ring.
+//! Tests `quorate ring` as processes: members exchange messages, and report the status of their
+//! ring.
 
 use super::{command, run};
 use std::io::{BufRead, BufReader, Lines, Write};
@@ -18,7 +19,7 @@ impl Member {
         Member { child, lines }
     }
 
-    /// Reads until this line comes.
+    /// Reads until this line appears.
     fn until(&mut self, wanted: &str) {
         let found = self.lines.by_ref().find(|line| line.as_ref().is_ok_and(|line| line == wanted));
         assert!(found.is_some(), "it ends without {wanted:?}");

@@ -1,5 +1,5 @@
-//! Tests output that no process reads, and a start that takes long. The service must go on, and the
-//! process must end when a signal asks for it.
+//! Tests output that no process reads, and a slow startup. The service must keep running, and the
+//! process must exit on a signal.
 
 use super::{Client, Served, command};
 use rustix::process::Signal;
@@ -9,7 +9,7 @@ use std::net::{TcpListener, TcpStream};
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
-/// Writes and reads on new connections, which the log at its finest level has many lines of.
+/// Writes and reads on new connections, which produces many log lines at debug level.
 fn use_it(port: u16, nodes: std::ops::Range<u32>) {
     for node in nodes {
         let mut client = Client::open(port);
@@ -22,7 +22,7 @@ fn use_it(port: u16, nodes: std::ops::Range<u32>) {
 #[test]
 fn a_log_on_a_full_disk_stops_nobody() {
     let dir = tempfile::tempdir().unwrap();
-    // Nobody can read there which port the system chose.
+    // The log is unreadable, so the test cannot learn a system-assigned port from it.
     let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
     let text = port.to_string();
     let mut command = command(&["serve", "--port", &text, "--log-level", "debug", "--data-dir"]);
@@ -32,7 +32,7 @@ fn a_log_on_a_full_disk_stops_nobody() {
     while TcpStream::connect(("127.0.0.1", port)).is_err() {
         assert!(child.try_wait().unwrap().is_none(), "it ended");
         assert!(Instant::now() < until, "it does not listen");
-        std::thread::sleep(Duration::from_millis(10)); // another process starts
+        std::thread::sleep(Duration::from_millis(10)); // poll: the server is starting
     }
     use_it(port, 0..10);
     rustix::process::kill_process(rustix::process::Pid::from_child(&child), Signal::TERM).unwrap();
@@ -49,7 +49,7 @@ fn a_log_whose_reader_died_stops_nobody() {
     assert_eq!(child.wait().unwrap().code(), Some(0));
 }
 
-/// As many sessions as fill a pipe: the log has a line for each.
+/// Enough sessions to fill a pipe, since the log has a line for each.
 const MANY: u32 = 1000;
 
 #[test]
@@ -82,7 +82,7 @@ fn a_signal_ends_a_start_that_waits_for_the_disk() {
         let dir = tempfile::tempdir().unwrap();
         let version = dir.path().join("version-2");
         std::fs::create_dir(&version).unwrap();
-        // A pipe that nobody writes to is read as a file of a disk that hangs.
+        // A FIFO without a writer simulates a file on a hung disk.
         let made = std::process::Command::new("mkfifo").arg(version.join("acceptedEpoch")).status();
         assert!(made.unwrap().success());
         let member =

@@ -1,5 +1,5 @@
-//! Tests the binary under the names of ZooKeeper's scripts, and in a container: the words and exit
-//! codes that other scripts look for.
+//! Tests the binary under the names of ZooKeeper's scripts, and as a container entrypoint: the
+//! messages and exit codes that other scripts depend on.
 
 use std::fs;
 use std::net::TcpListener;
@@ -7,7 +7,7 @@ use std::os::unix::fs::symlink;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
-/// A folder like that of an unpacked ZooKeeper: `bin`, `conf`, `logs`.
+/// A directory laid out like an unpacked ZooKeeper: `bin`, `conf`, `logs`.
 struct Home {
     dir: tempfile::TempDir,
     port: u16,
@@ -32,7 +32,7 @@ impl Home {
         self.dir.path().canonicalize().unwrap().join(name)
     }
 
-    /// Calls a script; returns the exit code and what it printed.
+    /// Runs a script, and returns its exit code and output.
     fn call(&self, script: &str, words: &[&str]) -> (i32, String) {
         let link = self.path("bin").join(script);
         if !link.exists() {
@@ -53,7 +53,7 @@ impl Home {
     }
 }
 
-/// Stops the server that a failed test has left.
+/// Stops any server that a failed test has left running.
 impl Drop for Home {
     fn drop(&mut self) {
         if self.path("data/zookeeper_server.pid").exists() {

@@ -1,5 +1,6 @@
-//! Tests `quorate shell` as a process: its output on stdout and stderr, its exit codes, and what
-//! zkCli does not have. The rest is compared with zkCli itself, in `interop/tours/shell`.
+//! Tests `quorate shell` as a process: its output on stdout and stderr, its exit codes, and the
+//! features that zkCli lacks. Everything else is compared with zkCli itself, in
+//! `interop/tours/shell`.
 
 use super::{Served, command, run};
 use serde_json::{Value, json};
@@ -43,14 +44,14 @@ impl Shelled {
         left(run(&[&["shell", "-server", &self.hosts], words].concat()))
     }
 
-    /// What a command that succeeds prints as its result.
+    /// Runs a command that must succeed, and returns its stdout.
     fn out(&self, words: &[&str]) -> String {
         let Left { code, out, err } = self.run(words);
         assert_eq!(code, 0, "{words:?}: {err}");
         out
     }
 
-    /// Lines from a pipe.
+    /// Runs the shell with `lines` piped to its stdin.
     fn piped(&self, lines: &str) -> Left {
         let mut command = command(&["shell", "-server", &self.hosts]);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
@@ -59,7 +60,7 @@ impl Shelled {
         left(child.wait_with_output().unwrap())
     }
 
-    /// `/t` with nodes of every kind that an export must keep.
+    /// Creates `/t` with nodes of every kind that an export must preserve.
     fn plant(&self) {
         for words in [
             &["create", "/t", "top"][..],
@@ -77,7 +78,7 @@ impl Shelled {
 
 impl Drop for Shelled {
     fn drop(&mut self) {
-        // Nothing is left to do if it has ended by itself.
+        // Errors are ignored: the server may have exited already.
         let _ = self.served.child.kill();
         let _ = self.served.child.wait();
     }
@@ -161,7 +162,7 @@ fn a_subtree_is_drawn_and_searched() {
     assert_eq!(shelled.out(&["find", "/t", "-e"]), "");
     assert_eq!(shelled.run(&["find", "/none"]).code, 1);
     assert_eq!(shelled.run(&["tree", "-d", "x", "/t"]).code, 1);
-    // A chroot is the root of what is drawn.
+    // With a chroot, the drawing is rooted at the chroot.
     let hosts = format!("{}/t/text", shelled.hosts);
     assert_eq!(left(run(&["shell", "-server", &hosts, "tree"])).out, "/\n└── below\n");
 }
@@ -200,7 +201,7 @@ fn an_export_comes_back_byte_for_byte() {
     assert_eq!(node("/text")["text"], "caf\u{e9} \"quoted\"");
     assert_eq!(node("/text")["acl"][1], json!({ "perms": 31, "scheme": "ip", "id": "127.0.0.1" }));
 
-    // Elsewhere, and back where it was.
+    // Import at another path, and then at the original path.
     shelled.out(&["import", text(&file), "/elsewhere"]);
     shelled.out(&["export", "/elsewhere", text(&again)]);
     let mut elsewhere: Value = serde_json::from_slice(&fs::read(&again).unwrap()).unwrap();
@@ -264,7 +265,8 @@ fn a_watch_follows_a_subtree_until_it_has_seen_enough() {
     shelled.out(&["create", "/t/a"]);
     let mut watch = command(&["shell", "-server", &shelled.hosts, "watch", "-n", "3", "/t"]);
     let mut watch = watch.stdout(Stdio::piped()).spawn().unwrap();
-    // It says nothing before the first event, so changes are made until it has seen its three.
+    // The watch prints nothing before its first event, so keep making changes until it has seen
+    // three.
     while watch.try_wait().unwrap().is_none() {
         shelled.out(&["set", "/t/a", "x"]);
     }

@@ -1,4 +1,4 @@
-//! What a restore changes, and what it leaves alone.
+//! Tests of which nodes a restore changes, and which it preserves.
 
 use super::{Line, Plan, Way, moved};
 use crate::backup::built::build;
@@ -15,7 +15,7 @@ fn nodes(list: &[(&str, &str, i64)]) -> Nodes {
     list.iter().map(|(path, data, owner)| ((*path).to_owned(), node(data, *owner))).collect()
 }
 
-/// The steps from the second list, which is there, to the first, which is the backup.
+/// The steps that turn `there`, the ensemble's nodes, into `backup`.
 fn plan(backup: &[(&str, &str, i64)], there: &[(&str, &str, i64)], way: (&str, &str)) -> String {
     let state = build(&nodes(backup), true).unwrap().0;
     let way = Way::new(way.0, way.1).unwrap();

@@ -1,4 +1,4 @@
-//! Journals as their engine leaves them, torn, and damaged.
+//! Tests of `inspect` on journals: intact, torn, and corrupt.
 
 use super::{flip, good, inspect, testdata, text};
 use crate::inspect::Verdict;
@@ -12,7 +12,7 @@ use storage::journal::{Identity, Journal, Options, Record};
 use wire::OpCode;
 use wire::quorum::{Asker, OrderedRequest};
 
-/// A journal of three entries, the last in a batch of its own, and its only segment.
+/// Creates a journal with three entries, the last in its own batch. Also returns its only segment.
 fn journal() -> (tempfile::TempDir, PathBuf) {
     journal_of(&[
         Record::Entry { at: Zxid(1), bytes: b"one" },
@@ -23,7 +23,7 @@ fn journal() -> (tempfile::TempDir, PathBuf) {
     ])
 }
 
-/// A journal of these records, each in a batch of its own, and its first segment.
+/// Creates a journal of these records, each in its own batch. Also returns its first segment.
 pub(super) fn journal_of(records: &[Record<'_>]) -> (tempfile::TempDir, PathBuf) {
     let dir = tempfile::tempdir().unwrap();
     let identity = Identity { cluster: [0x1f; 16], member: NodeId(3) };
@@ -52,7 +52,7 @@ fn records_are_printed_with_their_places() {
     );
 }
 
-/// The first transactions of the reference's log.
+/// The first transactions of the log written by ZooKeeper.
 pub(super) fn transactions(count: usize) -> Vec<(Zxid, Bytes)> {
     let (_, mut reader) = crate::inspect::log::open(&testdata("digest.log.1")).unwrap();
     let mut found = Vec::new();
@@ -64,7 +64,8 @@ pub(super) fn transactions(count: usize) -> Vec<(Zxid, Bytes)> {
     found
 }
 
-/// What a member over Raft leaves: a life with a cut, a base, and a state that was on its way.
+/// Creates the journal of a Raft member, with a truncation, a base, and an announced state
+/// transfer.
 fn of_slots() -> (tempfile::TempDir, PathBuf) {
     let items = transactions(4).split_off(1);
     let encode = |index, period, kind, (at, body): (Zxid, Bytes)| {
@@ -227,7 +228,7 @@ fn repair_cuts_a_torn_tail_after_a_copy_and_nothing_else() {
     assert_eq!(fs::read(&backup).unwrap(), torn);
     assert_eq!(fs::read(&path).unwrap(), whole[..280]);
     good(&["journal", text(dir.path())]);
-    // Damage before a mark is never cut, whatever the flags.
+    // Damage before a durability mark is never truncated, whatever the flags.
     flip(&path, 100);
     let damaged = fs::read(&path).unwrap();
     let other = dir.path().join("other");

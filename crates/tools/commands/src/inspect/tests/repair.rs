@@ -1,12 +1,12 @@
-//! Repairs of the reference's logs, torn and flipped at every place: what is mended, what is
-//! refused, and that nothing is written without a flag and a backup.
+//! Tests of `repair` on ZooKeeper's logs, torn or with flipped bits at many offsets: which damage
+//! is repaired, which is refused, and that nothing is written without a flag and a backup.
 
 use super::{flip, good, inspect, position_of, testdata, text};
 use crate::inspect::Verdict;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// A copy of one of the reference's logs, and a place for its backup.
+/// A copy of one of ZooKeeper's logs, and a path for its backup.
 struct Patient {
     path: PathBuf,
     backup: PathBuf,
@@ -34,7 +34,8 @@ impl Patient {
         inspect(&[&words, way].concat())
     }
 
-    /// A repair that succeeds; gives what it printed. The backup is what was there.
+    /// Runs a repair that must succeed, checks that the backup equals the original, and returns the
+    /// output.
     fn repaired(&self, way: &[&str]) -> String {
         let before = self.bytes();
         let (verdict, out) = self.repair(way);
@@ -43,7 +44,7 @@ impl Patient {
         out
     }
 
-    /// A repair that fails, and touches nothing; gives why.
+    /// Runs a repair that must fail without modifying anything, and returns the error.
     fn refused(&self, way: &[&str]) -> String {
         let before = self.bytes();
         let (verdict, out) = self.repair(way);
@@ -57,9 +58,9 @@ impl Patient {
     }
 }
 
-/// Where a record's payload begins, by a piece of text in it and what lies between.
+/// The offset of a record's checksum, computed from the position of `data` in its payload.
 fn checksum_at(path: &Path, data: &[u8]) -> usize {
-    // checksum, length; then a header of 32 bytes, the path "/a" and two lengths.
+    // Checksum and length, then a 32-byte header, the path "/a" and two length fields.
     position_of(path, data) - (12 + 32 + 4 + 2 + 4)
 }
 
@@ -131,7 +132,7 @@ fn a_log_is_chopped_after_the_transaction_that_is_named() {
         assert_eq!(patient.count(), 9);
         let whole = fs::read(&patient.backup).unwrap();
         assert!(whole.starts_with(&patient.bytes()), "what is kept is as it was");
-        // Decimal, as Java's toolkit takes it; and nothing to do.
+        // Decimal is accepted, as in the Java toolkit. There is nothing left to chop.
         assert!(good(&["log", text(&patient.path)]).contains("zxid 0x9 createTTL"));
         let (verdict, out) = patient.repair(&["--chop", "9"]);
         assert_eq!(verdict, Ok(Verdict::Good));
@@ -194,7 +195,7 @@ fn a_flipped_transaction_is_taken_as_it_stands() {
 
 #[test]
 fn what_is_more_than_a_wrong_checksum_is_not_taken() {
-    // A length, an end, a type, a zxid; and a tail that a crash tore.
+    // Corrupt a length, an end marker, a type and a zxid; then tear the tail as a crash would.
     let hello = |patient: &Patient| checksum_at(&patient.path, b"hello");
     let patient = Patient::of("digest.log.1");
     flip(&patient.path, hello(&patient) + 10);

@@ -1,4 +1,5 @@
-//! Journals of Paxos: one that the engine has written, and records that it refuses.
+//! Tests of `inspect` on Paxos journals: one written by the engine, and records that the engine
+//! rejects.
 
 use super::journal::{journal_of, transactions};
 use super::{flip, good, inspect, position_of, text};
@@ -18,9 +19,9 @@ fn members(voters: &[u64], learners: &[u64]) -> Configuration {
     Configuration::new(of(voters), of(learners)).unwrap()
 }
 
-/// The records of a member that is the only voter. It leads, writes the items, and crashes before it
-/// has noted that they are chosen. Then it starts again. A lone voter never changes the size of its
-/// quorums, so that vote is made by hand.
+/// Produces the records of a member that is the only voter. It leads, writes the items, crashes
+/// before it has recorded that they are chosen, and restarts. A single voter never changes its
+/// quorum size, so the test constructs that vote itself.
 fn records(items: &[(Zxid, Item)]) -> Vec<Record> {
     let config = Config::new(NodeId(3), 1, members(&[3], &[4]));
     let mut records = Vec::new();
@@ -43,7 +44,7 @@ fn records(items: &[(Zxid, Item)]) -> Vec<Record> {
     records
 }
 
-/// Runs the member up to the record that is its last.
+/// Runs the member until it writes a record for which `is_last` holds.
 fn live(
     config: Config,
     items: &[(Zxid, Item)],
@@ -84,7 +85,7 @@ fn live(
     }
 }
 
-/// What a start finds of these records.
+/// The log that recovery builds from these records.
 fn found(records: &[Record]) -> Log {
     let mut log = Log::default();
     for record in records {
@@ -101,7 +102,7 @@ fn found(records: &[Record]) -> Log {
     log
 }
 
-/// A journal of these records, as a host writes them, and its first segment.
+/// Writes these records to a journal as a host does. Also returns its first segment.
 fn journal(records: &[Record]) -> (tempfile::TempDir, PathBuf) {
     let mut bytes = vec![Vec::new(); records.len()];
     let written = records.iter().zip(&mut bytes).map(|(record, bytes)| {
@@ -127,7 +128,7 @@ fn journal(records: &[Record]) -> (tempfile::TempDir, PathBuf) {
     journal_of(&written.collect::<Vec<_>>())
 }
 
-/// What is printed of each record, without its place in the file, and without marks.
+/// The printed description of each record, without its position in the file, and without marks.
 fn meanings(printed: &str) -> String {
     let lines = printed.lines().filter(|line| !line.contains(" mark ")).map(|line| {
         let is_record = line.starts_with("journal.");
@@ -188,7 +189,7 @@ fn what_a_segment_repeats_is_not_counted_again() {
     assert!(printed.contains("\nPromises: 2, of which 2 for its own ballots\n"), "{printed}");
 }
 
-/// A record of votes with this body.
+/// A vote record with this body.
 fn entry(index: u64, kind: SlotKind, body: &[u8]) -> Record {
     let body = Bytes::copy_from_slice(body);
     Record::Slot(Slot { index, period: 1, at: Zxid(0), kind, body })

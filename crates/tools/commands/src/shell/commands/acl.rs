@@ -1,4 +1,4 @@
-//! Access lists: `getAcl`, `setAcl`.
+//! ACL commands: `getAcl`, `setAcl`.
 
 use super::write::version;
 use crate::shell::command::Parsed;
@@ -32,8 +32,8 @@ pub(crate) async fn set(shell: &mut Shell, parsed: &Parsed) -> Result<(), Failur
     Ok(())
 }
 
-/// Sets the access list of a node and of all nodes below it. If one fails, the others still get
-/// theirs.
+/// Sets the ACL of a node and all its descendants. A failure on one node does not stop the others
+/// from being updated.
 async fn set_all(
     client: &Client,
     top: &str,

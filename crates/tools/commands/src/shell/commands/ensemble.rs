@@ -45,8 +45,7 @@ pub(crate) async fn config(shell: &mut Shell, parsed: &Parsed) -> Result<(), Fai
     Ok(())
 }
 
-/// A configuration as clients need it, its version and the addresses for clients: `1000000
-/// host:2181,host:2182`.
+/// Reduces a configuration to its version and client addresses: `1000000 host:2181,host:2182`.
 fn for_clients(config: &str) -> String {
     let mut version = "";
     let mut hosts = Vec::new();
@@ -57,7 +56,7 @@ fn for_clients(config: &str) -> String {
             && let Some((servers, client)) = value.split_once(';')
         {
             let client = client.trim();
-            // If the part for clients has only a port, clients use the host of the server's other
+            // If the client part is only a port, clients use the host of the server's quorum
             // address.
             hosts.push(match client.rsplit_once(':') {
                 Some(_) => client.to_owned(),
@@ -84,7 +83,7 @@ pub(crate) async fn reconfig(shell: &mut Shell, parsed: &Parsed) -> Result<(), F
     if !is_whole && !is_step {
         return Err(Failure::Usage(None));
     }
-    // The version is printed in hexadecimal, so it is read in hexadecimal as well.
+    // The version is printed in hexadecimal, so it is also parsed as hexadecimal.
     let from_version = match parsed.value("v").map(|hex| i64::from_str_radix(hex, 16)) {
         None => None,
         Some(Ok(version)) => Some(version),

@@ -1,9 +1,9 @@
 //! Subtrees as JSON: `export` and `import`.
 //!
-//! An export has what a client can see of a node: data, access list, and whether it is ephemeral.
-//! Data that is text is written as text, and all other data in base64, so both come back byte for
-//! byte. A client cannot see that a node is a container or has a time to live, so these come back
-//! as ordinary nodes.
+//! An export contains what a client can see of each node: its data, its ACL, and whether it is
+//! ephemeral. Text data is written as text and any other data as base64, so both round-trip byte
+//! for byte. A client cannot identify container and TTL nodes, so they are imported as persistent
+//! nodes.
 
 use crate::shell::command::Parsed;
 use crate::shell::failure::{About, Failure};
@@ -16,7 +16,7 @@ use quorate_client::{Acl, Client, Error, Id};
 use serde::{Deserialize, Serialize};
 use std::io::Write;
 
-/// The version of the format, which every file has.
+/// The format version, which is stored in every file.
 const FORM: u32 = 1;
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -30,7 +30,7 @@ struct Export {
 
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Node {
-    /// The path below the root; empty for the root itself.
+    /// The path relative to the root; empty for the root itself.
     path: String,
     /// The data if it is text. Null data has neither this nor `base64`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -106,7 +106,7 @@ pub(crate) async fn export(shell: &mut Shell, parsed: &Parsed) -> Result<(), Fai
     Ok(())
 }
 
-/// The nodes from `root` on, and the number of ephemeral ones that were left out.
+/// Reads the subtree at `root`. Also returns the number of ephemeral nodes that were omitted.
 async fn read(
     client: &Client,
     root: &str,

@@ -1,4 +1,4 @@
-//! Commands that the shell runs by itself, and those about the session as a whole.
+//! Commands that run locally in the shell, and commands that open or close the session.
 
 use crate::shell::command::Parsed;
 use crate::shell::failure::Failure;
@@ -27,7 +27,7 @@ pub(crate) async fn history(shell: &mut Shell, _: &Parsed) -> Result<(), Failure
     Ok(())
 }
 
-/// Never runs for a valid redo: the shell replaces that by the line that it names.
+/// Never runs for a valid redo, because the shell replaces that with the history line it refers to.
 pub(crate) async fn redo(_: &mut Shell, _: &Parsed) -> Result<(), Failure> {
     Err(Failure::Said("No redoing redos".to_owned()))
 }

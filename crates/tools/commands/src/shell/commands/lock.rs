@@ -6,8 +6,8 @@ use crate::shell::shell::Shell;
 use crate::shell::show::say;
 use base::WallTime;
 
-/// Prints a line for each: whether it holds the lock or waits, since when, and what it says of
-/// itself.
+/// Prints a line for each contender: whether it holds the lock or is waiting, since when, and its
+/// owner text.
 pub(crate) async fn locks(shell: &mut Shell, parsed: &Parsed) -> Result<(), Failure> {
     let path = parsed.path(0);
     let contenders = shell.client()?.lock(path).contenders().await.about(path)?;

@@ -1,5 +1,5 @@
-//! The handlers of the commands, in a module for each topic. Each handler gets the shell and the
-//! parsed line.
+//! The command handlers, in one module per topic. Each handler receives the shell and the parsed
+//! line.
 
 pub(crate) mod acl;
 pub(crate) mod ensemble;

@@ -1,5 +1,5 @@
-//! Quotas: `setquota`, `listquota`, `delquota`. A quota is two nodes below `/zookeeper/quota` that
-//! the server reads: one has the limits, the other what is used.
+//! Quota commands: `setquota`, `listquota`, `delquota`. A quota consists of two nodes under
+//! `/zookeeper/quota` that the server reads: one holds the limits, and the other the current usage.
 
 use crate::shell::command::Parsed;
 use crate::shell::failure::{About, Failure};
@@ -12,10 +12,10 @@ use std::fmt;
 const ROOT: &str = "/zookeeper/quota";
 const LIMITS: &str = "zookeeper_limits";
 const USAGE: &str = "zookeeper_stats";
-/// The value that stands for no limit.
+/// The value that means no limit.
 const NONE: i64 = -1;
 
-/// The content of such a node: the limits, or what is used.
+/// The content of a quota node: either the limits or the current usage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Track {
     count: i64,
@@ -30,7 +30,7 @@ impl Track {
     fn parse(text: &str) -> Track {
         let mut track = Track::UNLIMITED;
         for (key, value) in text.split([',', ';']).filter_map(|part| part.split_once('=')) {
-            // An old format has a `=` too many after the number of bytes.
+            // A legacy format has an extra `=` after the number of bytes.
             let Ok(value) = value.trim_end_matches('=').parse() else { continue };
             match key {
                 "count" => track.count = value,
@@ -54,7 +54,7 @@ impl Track {
     }
 }
 
-/// Writes the format that old servers can read, too.
+/// Writes a format that older servers can also read.
 impl fmt::Display for Track {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "count={},bytes={}", self.count, self.bytes)?;
@@ -126,7 +126,7 @@ pub(crate) async fn set(shell: &mut Shell, parsed: &Parsed) -> Result<(), Failur
     store(&client, path, &wanted).await
 }
 
-/// Refuses a quota above or below another one, since quotas cannot be nested.
+/// Rejects a quota if an ancestor or descendant already has one, since quotas cannot be nested.
 async fn refuse_overlap(client: &Client, path: &str) -> Result<(), Failure> {
     let own = node_of(path);
     match paths(client, &own).await {
@@ -173,7 +173,7 @@ async fn store(client: &Client, path: &str, wanted: &[(&str, i64)]) -> Result<()
         make(client, &format!("{ROOT}{}", &path[..end]), "").await?;
     }
     make(client, &limits_at, &limits.to_string()).await?;
-    // The server begins to count when this node is created.
+    // The server starts tracking usage when this node is created.
     make(client, &usage_at, "count=0,bytes=0").await?;
     warn(client, &usage_at, limits).await
 }
@@ -186,7 +186,7 @@ async fn make(client: &Client, path: &str, data: &str) -> Result<(), Failure> {
     }
 }
 
-/// Prints a notice if more is used than the new limits allow.
+/// Prints a warning if the current usage exceeds the new limits.
 async fn warn(client: &Client, usage_at: &str, limits: Track) -> Result<(), Failure> {
     let Some(used) = track(client, usage_at).await? else { return Ok(()) };
     let is_over = |limit: i64, used: i64| limit != NONE && used > limit;
@@ -224,7 +224,7 @@ pub(crate) async fn delete(shell: &mut Shell, parsed: &Parsed) -> Result<(), Fai
             Err(error) => return Err(error).about(&node),
         }
     }
-    // Removes the parents of the quota's nodes as well, unless other quotas need them.
+    // Also remove the ancestors of the quota's nodes, unless other quotas need them.
     let mut node = own.as_str();
     while node != ROOT && client.delete(node, None).await.is_ok() {
         node = node.rsplit_once('/').map_or(ROOT, |(parent, _)| parent);

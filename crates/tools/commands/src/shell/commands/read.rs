@@ -51,11 +51,12 @@ pub(crate) async fn ls(shell: &mut Shell, parsed: &Parsed) -> Result<(), Failure
     Ok(())
 }
 
-/// Prints all paths below a node, one in a line: first all children of a node, and then the nodes
-/// below each of them.
+/// Prints all paths under a node, one per line: first all children of a node, and then the
+/// descendants of each child.
 async fn ls_all(shell: &Shell, top: &str, is_watched: bool) -> Result<(), Failure> {
     let client = shell.client()?;
-    // zkCli also reads the first node, which needs a permission and sets a watch on its data.
+    // zkCli also reads the top node, which requires read permission and can set a watch on its
+    // data.
     if is_watched {
         let (_, _, watch) = client.get_watched(top).await.about(top)?;
         shell.watching.follow(watch, On::Data);
@@ -101,8 +102,8 @@ pub(crate) async fn ephemerals(shell: &mut Shell, parsed: &Parsed) -> Result<(),
     Ok(())
 }
 
-/// Whether the user asks for a watch. A second word is the old form of that; a notice then names
-/// the new one, `instead`.
+/// Whether the user requested a watch. A second argument is the deprecated way to do so; in that
+/// case a notice shows the new syntax, `instead`.
 fn wants_watch(parsed: &Parsed, instead: &str) -> bool {
     if parsed.word(1).is_some() {
         let name = instead.split(' ').next().unwrap_or_default();

@@ -15,7 +15,7 @@ pub(crate) async fn delete_all(shell: &mut Shell, parsed: &Parsed) -> Result<(),
     let batch: Option<usize> = parsed.number("b", "-b argument must be an int value")?;
     let batch = batch.unwrap_or(DELETE_BATCH_DEFAULT).max(1);
     let mut paths = subtree::paths(&client, path).await?;
-    // Children must be deleted before their parents. The pipeline keeps the order.
+    // Children must be deleted before their parents. Pipelining preserves the order.
     paths.reverse();
     let mut failed = false;
     for batch in paths.chunks(batch) {
@@ -49,7 +49,7 @@ fn draw(top: &str, paths: &[String]) -> String {
     let base = depth(top);
     let depths: Vec<usize> = paths.iter().map(|path| depth(path) - base).collect();
     let mut lines = vec![top.to_owned()];
-    // For each depth, whether the present ancestor has a later sibling.
+    // For each depth, whether the current ancestor has a later sibling.
     let mut goes_on: Vec<bool> = Vec::new();
     for (at, path) in paths.iter().enumerate().skip(1) {
         let own = depths[at];
@@ -104,11 +104,11 @@ pub(crate) async fn find(shell: &mut Shell, parsed: &Parsed) -> Result<(), Failu
     Ok(())
 }
 
-/// Whether a name matches a pattern, in which `*` stands for any characters and `?` for one.
+/// Whether a name matches a glob, in which `*` matches any characters and `?` matches one.
 fn matches(glob: &str, name: &str) -> bool {
     let (glob, name): (Vec<char>, Vec<char>) = (glob.chars().collect(), name.chars().collect());
     let (mut g, mut n) = (0, 0);
-    // The position of the last star, and how many characters it stands for so far.
+    // The position of the last `*`, and the position in the name up to which it has matched so far.
     let mut star: Option<(usize, usize)> = None;
     while n < name.len() {
         match glob.get(g) {

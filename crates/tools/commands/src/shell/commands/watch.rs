@@ -1,5 +1,5 @@
-//! Commands for watches that remain after an event: `addWatch`, `removewatches`, and `watch`, which
-//! prints events until it is stopped.
+//! Commands for persistent watches: `addWatch`, `removewatches`, and `watch`, which prints events
+//! until it is stopped.
 
 use crate::shell::command::Parsed;
 use crate::shell::failure::{About, Failure};

@@ -9,8 +9,8 @@ use base64::prelude::BASE64_STANDARD;
 use quorate_client::{Acl, Mode};
 use std::time::Duration;
 
-/// The longest time to live in ms. It has to fit into the owner of the node, beside the mark that
-/// says what it is.
+/// The maximum TTL in ms. It must fit into the node's ephemeral owner field, next to the bits that
+/// mark it as a TTL.
 const TTL_MS_MAX: u64 = (1 << 40) - 1;
 
 pub(crate) async fn create(shell: &mut Shell, parsed: &Parsed) -> Result<(), Failure> {
@@ -97,7 +97,7 @@ pub(crate) async fn delete(shell: &mut Shell, parsed: &Parsed) -> Result<(), Fai
     shell.client()?.delete(path, version).await.about(path)
 }
 
-/// The version that the user asks for; -1 stands for any.
+/// The expected version that the user specified; -1 means any version.
 pub(crate) fn version(parsed: &Parsed) -> Result<Option<i32>, Failure> {
     let version: Option<i32> = parsed.number("v", "-v argument must be an int value")?;
     Ok(version.filter(|version| *version != -1))

@@ -1,4 +1,4 @@
-//! Log files in folders that go away: limits, signals, errors.
+//! Tests of log files in temporary directories: size limits, reopening, and errors.
 
 use super::{LogFile, Output, RETRY, Rotation, reopen_all, size};
 use std::fs;
@@ -7,7 +7,7 @@ use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-/// Standard error, as text.
+/// Captures standard error.
 #[derive(Clone, Default)]
 struct Heard(Arc<Mutex<Vec<u8>>>);
 
