@@ -1,7 +1,7 @@
-//! The settings of access control, and the two questions that they answer: which identities a
-//! connection has proved, and whether an access list allows it an operation.
+//! Access control settings, authentication (which identities a connection has proved) and
+//! authorization (whether an ACL allows an operation).
 //!
-//! The order of the checks around this, and their error codes, are the business of `keeper`.
+//! The `keeper` crate decides the order of these checks and their error codes.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -11,45 +11,45 @@ use wire::{Acl, Id};
 use crate::digest::{self, DigestAlg, digest_id};
 use crate::{ip, principal, subject};
 
-/// What the operator has decided about access. The settings do not depend on each other.
+/// The operator's access control settings. They are independent of each other.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Config {
-    /// Whether clients can prove an identity by a name and a password (scheme `digest`).
+    /// Whether clients can authenticate with a name and a password (scheme `digest`).
     pub digest_enabled: bool,
-    /// How these are hashed. All servers must have the same algorithm, since access lists hold the
-    /// hashes.
+    /// The hash algorithm of the `digest` scheme. All servers must use the same one, since ACLs
+    /// store the hashes.
     pub digest_alg: DigestAlg,
-    /// The identity that may do everything: `super:` and a hash, as [`digest_id`] makes it.
+    /// The superuser's identity: `super:` and a hash, as produced by [`digest_id`].
     pub super_digest: Option<String>,
-    /// Whether access lists are ignored, and everyone may do everything.
+    /// Whether ACLs are ignored, so that every client may do everything.
     pub skip_acl: bool,
-    /// Schemes by one of which a client must have proved an identity before it may do anything;
-    /// `None` for no such need.
+    /// A client must authenticate with one of these schemes before it may do anything else. `None`
+    /// if authentication is not required.
     pub enforce: Option<Vec<String>>,
-    /// Whether access lists may name the subjects of client certificates (scheme `x509`); `None` if
-    /// the scheme is unknown.
+    /// Enables the `x509` scheme, with which ACLs name the subjects of client certificates. `None`
+    /// if the scheme is disabled.
     pub x509: Option<X509>,
-    /// Whether access lists may name the users of SASL logins (scheme `sasl`); `None` if the scheme
-    /// is unknown. Clients can log in by SASL all the same.
+    /// Enables the `sasl` scheme, with which ACLs name SASL users. `None` if the scheme is
+    /// disabled; clients can still authenticate with SASL.
     pub sasl: Option<Sasl>,
-    /// The users who may do everything once they have logged in by SASL.
+    /// The users who become superusers when they authenticate with SASL.
     pub super_users: BTreeSet<String>,
-    /// The names of this ensemble, one of which a client may demand (scheme `ensemble`). Without
-    /// any name each demand is met; `None` if the scheme is unknown.
+    /// The names of this ensemble, one of which a client may require (scheme `ensemble`). An empty
+    /// set accepts any name. `None` if the scheme is disabled.
     pub ensemble: Option<BTreeSet<String>>,
 }
 
-/// The scheme `x509`.
+/// Settings of the `x509` scheme.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct X509 {
-    /// The subject that may do everything.
+    /// The certificate subject of the superuser.
     pub super_user: Option<String>,
 }
 
-/// The scheme `sasl`.
+/// Settings of the `sasl` scheme.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Sasl {
-    /// An entry with this id is for everyone who has logged in by SASL.
+    /// An ACL entry with this id matches every client that has authenticated with SASL.
     pub any_user: Option<String>,
 }
 
@@ -69,13 +69,13 @@ impl Default for Config {
     }
 }
 
-/// Why an auth packet is not accepted. Either way the connection is closed.
+/// Why an auth packet is rejected. The connection is closed in either case.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unproved {
-    /// The credentials prove nothing: `AuthFailed` for the client.
+    /// The credentials are not accepted. The client receives `AuthFailed`.
     AuthFailed,
-    /// The client wants another ensemble. It gets no answer, so that it tries its next server; an
-    /// error would end its session.
+    /// The client requires a different ensemble. It receives no response, so that it tries its next
+    /// server; an error would end its session.
     OtherEnsemble,
 }
 
@@ -83,22 +83,22 @@ pub enum Unproved {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UnknownScheme(pub Option<String>);
 
-/// The schemes that have ids of their own.
+/// The schemes that have an authentication provider.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Scheme<'a> {
     Digest,
     Ip,
     X509(&'a X509),
     Sasl(&'a Sasl),
-    /// It has no ids: access lists cannot name it.
+    /// Has no ids, so ACLs cannot name it.
     Ensemble(&'a BTreeSet<String>),
 }
 
 impl Config {
-    /// Whether a server may start on this.
+    /// Checks that a server can start with these settings.
     ///
     /// # Errors
-    /// If `enforce` would keep every client out for ever.
+    /// If no client could ever satisfy `enforce`.
     pub fn validate(&self) -> Result<(), UnknownScheme> {
         let Some(schemes) = &self.enforce else { return Ok(()) };
         if schemes.is_empty() {
@@ -110,9 +110,9 @@ impl Config {
         }
     }
 
-    /// Whether a connection with these `ids` has any of `perms` on a node with this list. A node
-    /// without a list is open to all.
-    #[inline] // most nodes are open to all, and each event of a watch asks
+    /// Whether a connection with these `ids` has any of `perms` on a znode with this ACL. A znode
+    /// without an ACL is open to all.
+    #[inline] // most znodes are open to all, and every watch event calls this
     #[must_use]
     pub fn permits(&self, acl: Option<&[Acl]>, ids: &[Id], perms: i32) -> bool {
         let Some(list) = acl.filter(|list| !list.is_empty()) else { return true };
@@ -121,27 +121,28 @@ impl Config {
             || self.permits_some(list, ids, perms)
     }
 
-    /// The same for a node that is not open to all.
+    /// The slow path of `permits`, for a znode that is not open to all.
     #[inline(never)]
     fn permits_some(&self, list: &[Acl], ids: &[Id], perms: i32) -> bool {
         ids.iter().any(|id| id.scheme == "super")
             || list.iter().any(|entry| entry.perms & perms != 0 && self.matches(&entry.id, ids))
     }
 
-    /// The ids of a connection that has only just been accepted.
+    /// The ids of a newly accepted connection.
     #[must_use]
     pub fn initial_ids(&self, remote: IpAddr) -> Vec<Id> {
         vec![Id::new("ip", ip::id_of(remote))]
     }
 
-    /// Takes an auth packet: adds what the credentials prove to `ids`, once each.
+    /// Handles an auth packet: adds the identities that the credentials prove to `ids`, without
+    /// duplicates.
     ///
-    /// A digest always succeeds, because it claims no more than to know its own password. The
-    /// scheme `x509` succeeds on a connection that has shown a certificate, and `sasl` never: its
-    /// logins have an operation of their own.
+    /// `digest` always succeeds, because the id is derived from the password itself. `x509`
+    /// succeeds if the client has presented a certificate. `sasl` never succeeds here, because SASL
+    /// authentication uses a separate operation.
     ///
     /// # Errors
-    /// If the scheme is not offered, or the credentials are not accepted.
+    /// If the scheme is not enabled, or the credentials are not accepted.
     pub fn authenticate(
         &self,
         scheme: &str,
@@ -172,8 +173,8 @@ impl Config {
         Ok(())
     }
 
-    /// Adds an identity that the client has proved outside of auth packets: by a certificate
-    /// (`x509`) or a SASL login (`sasl`). A superuser becomes one by it.
+    /// Adds an identity that the client has proved without an auth packet: with a certificate
+    /// (`x509`) or with SASL (`sasl`). A configured superuser also gets the `super` identity.
     pub fn identify(&self, id: Id, ids: &mut Vec<Id>) {
         match id.scheme.as_str() {
             "x509" => {
@@ -194,8 +195,8 @@ impl Config {
         }
     }
 
-    /// The name that whoAmI shows: of a digest the user, of an id of an unknown scheme nothing, and
-    /// else the id.
+    /// The name that whoAmI shows: the user for a digest id, an empty string for an unknown scheme,
+    /// and otherwise the id itself.
     #[must_use]
     pub fn user_name<'a>(&self, id: &'a Id) -> &'a str {
         match self.scheme(&id.scheme) {
@@ -205,13 +206,13 @@ impl Config {
         }
     }
 
-    /// Whether clients must have proved an identity of this scheme.
+    /// Whether `enforce` lists this scheme.
     #[must_use]
     pub fn demands(&self, scheme: &str) -> bool {
         self.enforce.as_ref().is_some_and(|schemes| schemes.iter().any(|named| named == scheme))
     }
 
-    /// Whether the connection may do anything but authenticate.
+    /// Whether the connection satisfies `enforce`. Until it does, it may only authenticate.
     #[must_use]
     pub fn is_enforced_satisfied(&self, ids: &[Id]) -> bool {
         match &self.enforce {
@@ -222,7 +223,7 @@ impl Config {
         }
     }
 
-    /// Whether an access list may hold the id.
+    /// Whether the id is valid in an ACL.
     pub(crate) fn is_valid(&self, scheme: &str, id: &str) -> bool {
         match self.scheme(scheme) {
             Some(Scheme::Digest) => digest::is_valid(id),
@@ -234,12 +235,12 @@ impl Config {
         }
     }
 
-    /// Whether the scheme has ids of its own.
+    /// Whether the scheme has an enabled authentication provider.
     pub(crate) fn knows(&self, scheme: &str) -> bool {
         self.scheme(scheme).is_some()
     }
 
-    /// Whether ids of the scheme are proved by a secret, so that `auth` stands for them.
+    /// Whether ids of the scheme are proved by a secret, so that an `auth` entry expands to them.
     pub(crate) fn is_authenticated(&self, scheme: &str) -> bool {
         matches!(self.scheme(scheme), Some(Scheme::Digest | Scheme::X509(_) | Scheme::Sasl(_)))
     }
@@ -272,8 +273,8 @@ impl Config {
     }
 }
 
-/// The entry as getACL shows it to those who may not change the list: without the hash of a
-/// password, which could be guessed against.
+/// The entry as getACL shows it to clients that may not change the ACL: without the password hash,
+/// which would allow offline guessing.
 #[must_use]
 pub fn mask(acl: &Acl) -> Acl {
     let mut shown = acl.clone();

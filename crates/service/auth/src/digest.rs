@@ -1,4 +1,4 @@
-//! The `digest` scheme: a user is known by a hash of name and password.
+//! The `digest` scheme: a user is identified by a hash of name and password.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -76,7 +76,7 @@ impl DigestAlg {
 
 /// The id of `user:password`: the user, a colon, and the hash of the whole text in base64.
 ///
-/// Text without a colon is a user without a password; it is hashed all the same.
+/// Text without a colon is treated as a user without a password, and is still hashed.
 #[must_use]
 pub fn digest_id(alg: DigestAlg, user_password: &str) -> String {
     format!("{}:{}", user(user_password), alg.hash_base64(user_password))
@@ -87,8 +87,8 @@ pub(crate) fn user(id: &str) -> &str {
     id.split_once(':').map_or(id, |(user, _)| user)
 }
 
-/// Whether an access list may hold the id: two parts around a colon, where ZooKeeper does
-/// not count empty parts at the end.
+/// Whether the id is valid in an ACL: two parts separated by a colon. As in ZooKeeper, trailing
+/// empty parts are not counted.
 pub(crate) fn is_valid(id: &str) -> bool {
     id.trim_end_matches(':').matches(':').count() == 1
 }
@@ -99,7 +99,7 @@ mod tests {
 
     #[test]
     fn digests_are_the_ones_that_the_reference_makes() {
-        // The first is kazoo's harness, the second ZooKeeper's manual.
+        // The first value is from kazoo's test harness, the second from ZooKeeper's manual.
         assert_eq!(digest_id(DigestAlg::Sha1, "super:test"), "super:D/InIHSb7yEEbrWz8b9l71RjZJU=");
         assert_eq!(digest_id(DigestAlg::Sha1, "user1:12345"), "user1:+owfoSBn/am19roBPzR1/MfCblE=");
     }

@@ -1,7 +1,7 @@
-//! Makes what a client sent as an access list into what the tree keeps.
+//! Validates and normalizes a client's ACL before the tree stores it.
 //!
-//! Guarantee: a fixed list is not empty, holds no entry twice but by expansion, and every entry
-//! is `world:anyone` or valid for a scheme of the configuration.
+//! Guarantee: the result is not empty, has no duplicates except those produced by expanding `auth`,
+//! and every entry is `world:anyone` or valid for an enabled scheme.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -10,21 +10,23 @@ use wire::{Acl, Acls, Id};
 
 use crate::Config;
 
-/// Why an access list is refused.
+/// Why an ACL is rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum InvalidAcl {
-    /// It is null, empty, or has an entry that no scheme accepts: `InvalidACL` for the client.
+    /// The ACL is null, is empty, or has an entry that no scheme accepts. The client receives
+    /// `InvalidACL`.
     Refused,
-    /// An entry has a null id that its scheme would have to look at: `MarshallingError`.
+    /// An entry has a null id although its scheme needs one. The client receives
+    /// `MarshallingError`.
     NullId,
 }
 
-/// An access list that can be stored.
+/// A validated ACL that can be stored.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Fixed<'a> {
-    /// The list as the client has sent it.
+    /// The ACL as the client sent it.
     Unchanged(Acls<'a>),
-    /// Another list: duplicates were removed, or `auth` was replaced by the client's identities.
+    /// A modified ACL: duplicates were removed, or `auth` was replaced by the client's identities.
     Owned(Vec<Acl>),
 }
 
@@ -48,16 +50,17 @@ impl Fixed<'_> {
     }
 }
 
-/// The scheme of an identity that only servers have, while they bring nodes back that were there
-/// before. Access lists then may have identities that nobody can have here. No client can prove it.
+/// The scheme of the identity that servers use while they restore znodes. With this identity, ACLs
+/// may contain ids that are not valid in this server's configuration. No client can authenticate
+/// with it.
 pub const RESTORER: &str = "quorate-restorer";
 
 impl Config {
-    /// Checks the list of a create or setACL, removes exact duplicates, and puts the connection's
-    /// authenticated `ids` in the place of each `auth` entry.
+    /// Validates the ACL of a create or setACL, removes exact duplicates, and replaces each `auth`
+    /// entry with the connection's authenticated `ids`.
     ///
     /// # Errors
-    /// [`InvalidAcl`], for which no part of the list is of use.
+    /// [`InvalidAcl`], which rejects the whole ACL.
     pub fn fix_up<'a>(&self, acl: Option<Acls<'a>>, ids: &[Id]) -> Result<Fixed<'a>, InvalidAcl> {
         let Some(acls) = acl.filter(|acls| !acls.is_empty()) else {
             return Err(InvalidAcl::Refused);
@@ -69,7 +72,7 @@ impl Config {
     }
 
     fn fix_up_entries<'a>(&self, acls: Acls<'a>, ids: &[Id]) -> Result<Fixed<'a>, InvalidAcl> {
-        // A set, because the length of the list is the client's choice.
+        // A set, because the client controls the length of the list.
         let mut seen: BTreeSet<(i32, Cow<'a, str>, Cow<'a, str>)> = BTreeSet::new();
         let mut fixed = Vec::with_capacity(acls.len());
         let mut is_changed = false;
@@ -79,7 +82,7 @@ impl Config {
             if acl.id.is_none() && (scheme == "world" || self.knows(&scheme)) {
                 return Err(InvalidAcl::NullId);
             }
-            // kazoo sends an empty id as null, and `auth` looks at none.
+            // kazoo sends an empty id as null, and `auth` ignores the id.
             let id = acl.id.unwrap_or_default();
             if !seen.insert((acl.perms, scheme.clone(), id.clone())) {
                 is_changed = true;
@@ -118,7 +121,7 @@ mod tests {
         Acl { perms, id: Id::new(scheme, id) }
     }
 
-    /// What the list becomes; `None` if it is refused.
+    /// Whether the ACL was modified, and the resulting entries; `None` if it is rejected.
     fn fix(config: &Config, list: &[Acl], ids: &[Id]) -> Option<(bool, Vec<Acl>)> {
         let mut bytes = Vec::new();
         Writer::new(&mut bytes).vector(list);

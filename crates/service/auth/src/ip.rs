@@ -1,7 +1,7 @@
-//! The `ip` scheme: the address that a connection comes from, against an address or a prefix.
+//! The `ip` scheme: matches a connection's remote address against an address or a prefix.
 //!
-//! The text form of both is parsed as ZooKeeper parses it, which is neither wider nor
-//! narrower than `std`'s: signs are accepted, an IPv4 tail in an IPv6 address is not.
+//! Both are parsed as ZooKeeper parses them, which differs from `std` in both directions: signs are
+//! accepted, but an IPv4 tail in an IPv6 address is not.
 
 use std::net::{IpAddr, Ipv4Addr};
 
@@ -14,7 +14,7 @@ pub(crate) fn id_of(remote: IpAddr) -> String {
     }
 }
 
-/// As `Display` shows it, at a tenth of the cost: every connection begins with it.
+/// The same text as `Display` produces, at a tenth of the cost. This runs for every new connection.
 fn dotted(address: Ipv4Addr) -> String {
     let mut text = String::with_capacity(DOTTED_SIZE_MAX);
     for octet in address.octets() {
@@ -33,7 +33,7 @@ fn dotted(address: Ipv4Addr) -> String {
 /// Length of `255.255.255.255`.
 const DOTTED_SIZE_MAX: usize = 15;
 
-/// Whether an access list may hold the id: an address, or an address and a prefix length.
+/// Whether the id is valid in an ACL: an address, optionally with a prefix length.
 pub(crate) fn is_valid(id: &str) -> bool {
     Prefix::parse(id).is_some()
 }
@@ -46,7 +46,7 @@ pub(crate) fn matches(id: &str, entry: &str) -> bool {
     prefix.contains(&address)
 }
 
-/// Address bytes; 4 or 16 of them count.
+/// Address bytes, of which the first 4 or 16 are used.
 struct Address {
     bytes: [u8; 16],
     len: usize,
@@ -88,7 +88,8 @@ impl Address {
     }
 }
 
-/// Writes the groups of hexadecimal digits in `text` from the start; how many there were.
+/// Writes the hexadecimal groups of `text` to the start of `bytes`, and returns the number of
+/// groups.
 fn put_groups(bytes: &mut [u8; 16], text: &str) -> Option<usize> {
     if text.is_empty() {
         return Some(0);

@@ -1,9 +1,13 @@
-//! Access control: which identities a connection has, and what access lists allow them.
+//! Access control: which identities a connection has, and what ACLs allow them to do.
 //!
-//! Everything is a function of a [`Config`] and its arguments. The schemes are `world`, `ip`,
-//! `digest` and, inside requests only, `auth`. Where the configuration names them, `x509`, `sasl`
-//! and `ensemble` are there too. Any other scheme is unknown.
+//! The schemes are `world`, `ip`, `digest` and, only inside requests, `auth`. The configuration can
+//! also enable `x509`, `sasl` and `ensemble`. Any other scheme is unknown.
 //! Source: ZooKeeper's documented ACL schemes, behaviour of version 3.9.5.
+//!
+//! # Invariants
+//!
+//! - Every result depends only on a [`Config`] and the arguments. The crate performs no external
+//!   lookups.
 
 mod config;
 mod digest;

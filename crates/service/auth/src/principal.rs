@@ -1,9 +1,8 @@
-//! The `sasl` scheme: a user is known by the name of the login.
+//! The `sasl` scheme: a user is identified by the authenticated SASL name.
 //!
-//! That is a plain name, or a Kerberos principal with at most two parts before its realm.
+//! This is a plain name, or a Kerberos principal with at most two parts before its realm.
 
-/// Whether an access list may hold the id: a name without `@`, or `user@REALM`, or
-/// `user/host@REALM`.
+/// Whether the id is valid in an ACL: a name without `@`, `user@REALM`, or `user/host@REALM`.
 pub(crate) fn is_valid(id: &str) -> bool {
     match id.split_once('@') {
         None => true,

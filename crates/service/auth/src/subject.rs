@@ -1,9 +1,9 @@
-//! The `x509` scheme: a client is known by the subject of its certificate.
+//! The `x509` scheme: a client is identified by the subject of its certificate.
 //!
-//! An access list may hold any distinguished name that Java can read: RFC 2253 with semicolons as
-//! separators too, quoted values, and the keywords that the JDK knows.
+//! An ACL may contain any distinguished name that Java can parse: RFC 2253, plus semicolons as
+//! separators, quoted values, and the JDK's keywords.
 
-/// Whether an access list may hold the id. The empty name is one.
+/// Whether the id is valid in an ACL. The empty name is valid.
 pub(crate) fn is_valid(id: &str) -> bool {
     if id.is_empty() {
         return true;
@@ -22,8 +22,8 @@ pub(crate) fn is_valid(id: &str) -> bool {
     false
 }
 
-/// What stands behind the value at the start of the text: nothing, or a separator and more; `None`
-/// if there is no value that can be read.
+/// Skips the value at the start of the text and returns the rest, which is empty or starts with a
+/// separator. `None` if the value cannot be parsed.
 fn after_value(text: &str) -> Option<&str> {
     let text = text.trim_start_matches([' ', '\n']);
     match text.as_bytes().first() {
@@ -61,7 +61,7 @@ fn after_quoted(text: &str) -> Option<&str> {
     }
 }
 
-/// A backslash stands before a special character, or before two hexadecimal digits.
+/// Skips an escape: a backslash followed by a special character or by two hexadecimal digits.
 fn after_escape(text: &str) -> Option<&str> {
     let escaped = text.as_bytes().get(1)?;
     let length = if ESCAPED.contains(escaped) {
@@ -73,13 +73,13 @@ fn after_escape(text: &str) -> Option<&str> {
     Some(&text[length..])
 }
 
-/// The value is given as the bytes of its encoding: a tag, a length, and as many bytes.
+/// Skips a value given as its encoded bytes in hexadecimal: a tag, a length, and that many bytes.
 fn after_hex(text: &str) -> Option<&str> {
     let end = text.find(SEPARATORS).unwrap_or(text.len());
     let (digits, rest) = text.split_at(end);
     let is_hex = digits.bytes().all(|digit| digit.is_ascii_hexdigit()) && digits.len() % 2 == 0;
     let length = usize::from_str_radix(digits.get(2..4)?, 16).ok().filter(|_| is_hex)?;
-    // Lengths of 128 and more take several bytes, and are left to whoever reads the certificate.
+    // Lengths of 128 and more take several bytes, and are not checked here.
     (length >= 128 || digits.len() == 4 + 2 * length).then_some(rest)
 }
 
@@ -100,7 +100,7 @@ fn is_object_identifier(text: &str) -> bool {
 
 const SEPARATORS: [char; 3] = [',', ';', '+'];
 const ESCAPED: &[u8] = b",=\n+<>#;\\\" ";
-/// The JDK's names of attributes.
+/// The JDK's attribute names.
 const KEYWORDS: &[&str] = &[
     "CN",
     "C",

@@ -1,23 +1,24 @@
-//! How long ago a node was written, by this member's monotonic clock.
+//! The time since a znode was last written, measured with this member's monotonic clock.
 //!
-//! A node's `mtime` comes from the wall clock of the member that took the write. If that clock is
-//! late, the node looks older than it is, and would expire early. So a member of an ensemble notes
-//! when it had applied which zxid, and takes ages from these notes. They are lower bounds.
+//! A znode's `mtime` is taken from the wall clock of the member that accepted the write. If that
+//! clock is behind, the znode looks older than it is and would expire early. Each member of an
+//! ensemble therefore records when it applied which zxid, and derives ages from these marks. The
+//! ages are lower bounds.
 
 use base::{Time, WallTime, Zxid};
 use std::time::Duration;
 
-/// When this member had applied which zxids.
+/// Records when this member applied which zxids.
 #[derive(Debug, Default)]
 pub(crate) struct Ages {
-    /// Every transaction up to the zxid was applied by that time. Both ascend.
+    /// Every transaction up to the zxid was applied by that time. Both values ascend.
     marks: Vec<(Zxid, Time)>,
-    /// How many marks the last thinning has left.
+    /// The number of marks left by the last thinning.
     thinned: usize,
 }
 
 impl Ages {
-    /// Notes that everything up to `applied` is in the tree.
+    /// Records that all transactions up to `applied` are in the tree.
     pub(crate) fn note(&mut self, applied: Zxid, now: Time) {
         if self.marks.last().is_some_and(|(last, _)| applied <= *last) {
             return;
@@ -30,8 +31,8 @@ impl Ages {
 
     /// Whether the write with this zxid and `mtime` is certainly more than `limit_ms` old.
     ///
-    /// A member knows nothing of the time before its start. So the wall clock counts too, with a
-    /// margin for skew: otherwise restarts would keep a node with a long TTL alive for ever.
+    /// A member has no marks from before its start, so the wall clock is used too, with a margin
+    /// for skew. Otherwise restarts could keep a znode with a long TTL alive indefinitely.
     pub(crate) fn is_older(
         &self,
         (zxid, mtime): (Zxid, WallTime),
@@ -44,7 +45,7 @@ impl Ages {
             || wall.0.saturating_sub(mtime.0) > limit_ms.saturating_add(SKEW_MAX_MS)
     }
 
-    /// Drops each mark whose neighbours are close to each other for their age.
+    /// Drops each mark whose neighbours are close together relative to their age.
     fn thin(&mut self, now: Time) {
         let mut kept: Vec<(Zxid, Time)> = Vec::new();
         for mark in self.marks.drain(..) {
@@ -59,9 +60,9 @@ impl Ages {
     }
 }
 
-/// No node expires early while the wall clocks of the members differ by less than this.
+/// No znode expires early as long as the members' wall clocks differ by less than this.
 const SKEW_MAX_MS: i64 = 3_600_000;
-/// Thinning makes an age too small by at most one part in this many. A year of marks then takes less
+/// Thinning underestimates an age by at most `1 / PRECISION` of it. A year of marks then takes less
 /// than 100 KiB.
 const PRECISION: u32 = 128;
 const MARKS_BETWEEN_THINNINGS: usize = 1024;

@@ -1,13 +1,13 @@
-//! What the audit log records of writes: each when it is answered, on the server of the client that
-//! asked for it.
+//! Audit logging of writes. The server that the client is connected to records each write when it
+//! responds.
 //!
-//! The transaction alone does not tell enough: one that failed has no path, and none has the
-//! client's names. So a note is taken of each write that is prepared or forwarded. The writes of
-//! one connection are answered in their order, and so its notes are used in theirs. A connection
-//! that is gone does not matter: what it asked for is recorded all the same.
-//! Source: ZooKeeper's `AuditHelper` and `DataTree.deleteNodes`. Deviations: hashes of passwords
-//! are left out of access lists, and the deletions of ephemeral nodes are not recorded once more
-//! when a restarted server reads its log.
+//! The transaction alone is not enough: a failed one has no path, and none has the client's user
+//! names. A note is therefore kept for each write that is prepared or forwarded. A connection's
+//! writes are answered in order, so its notes are consumed in order. A write is recorded even if
+//! its connection has closed.
+//! Source: ZooKeeper's `AuditHelper` and `DataTree.deleteNodes`. Deviations: password hashes are
+//! omitted from ACLs, and deletions of ephemeral znodes are not recorded again when a restarted
+//! server replays its log.
 
 use crate::submission::{Ids, Submission};
 use base::{ConnectionId, SessionId};
@@ -22,16 +22,17 @@ use wire::{
     SetDataRequest, Txn, perms,
 };
 
-/// Notes on the writes that are under way.
+/// Notes on the writes in flight.
 #[derive(Debug, Default)]
 pub(crate) struct Trail(FxHashMap<ConnectionId, VecDeque<Note>>);
 
-/// What the record of a write needs of its request.
+/// The parts of a request that its audit record needs.
 #[derive(Debug)]
 struct Note {
     session: SessionId,
     ids: Ids,
-    /// `None` if the request cannot be read. It fails, and ZooKeeper records nothing.
+    /// `None` if the request cannot be decoded. Such a request fails, and ZooKeeper does not record
+    /// it.
     details: Option<Details>,
 }
 
@@ -40,12 +41,12 @@ struct Details {
     path: Option<String>,
     znode_type: Option<&'static str>,
     acl: Option<String>,
-    /// The types of the nodes that a multi creates, by the paths in the request.
+    /// The types of the znodes that a multi creates, by the paths in the request.
     creates: Vec<(String, &'static str)>,
 }
 
 impl Trail {
-    /// Notes a write that gets its answer later.
+    /// Keeps a note for a write that is answered later.
     pub(crate) fn asked(
         &mut self,
         submission: &Submission,
@@ -95,7 +96,7 @@ impl Trail {
             | Txn::Check { .. }
             | Txn::CreateSession { .. }
             | Txn::CloseSession { .. } => {
-                // A sequential node has another path than the request.
+                // A sequential znode's path differs from the path in the request.
                 let path = path_of(txn).map(str::to_owned);
                 let Details { znode_type, acl, .. } = details;
                 events.push(record(operation, path, *znode_type, acl.clone(), Outcome::Success));
@@ -113,7 +114,7 @@ impl Trail {
         events: &mut Vec<Event>,
     ) {
         if err == ErrorCode::ThrottledOp.number() {
-            return; // it was never begun, and there is no note
+            return; // the write never started, so there is no note
         }
         let Some((operation, note)) = self.take(connection, op) else { return };
         let failure = |details| failure(operation, details, actor(auth, &note));
@@ -131,7 +132,7 @@ impl Trail {
     }
 }
 
-/// Records the ephemeral nodes that go with their session. The tree still has them.
+/// Records the deletion of a session's ephemeral znodes. The tree must still contain them.
 #[cold]
 pub(crate) fn session_ends(tree: &Tree, session: SessionId, events: &mut Vec<Event>) {
     events.extend(tree.ephemerals(session).map(|path| {
@@ -159,7 +160,7 @@ fn failure(operation: Operation, details: &Details, actor: Actor) -> Event {
 fn actor(auth: &auth::Config, note: &Note) -> Actor {
     let names = note.ids.iter().map(|id| auth.user_name(id));
     let users = names.filter(|name| !name.trim().is_empty()).map(str::to_owned).collect();
-    // Every connection has the identity of its address, and has it first.
+    // Every connection has an `ip` identity, and it is the first in the list.
     let ip = note.ids.iter().find(|id| id.scheme == "ip").map(|id| id.id.clone());
     Actor::Client { session: note.session, users, ip: ip.unwrap_or_default() }
 }
@@ -213,7 +214,7 @@ fn path_of<'a>(txn: &'a Txn<'_>) -> Option<&'a str> {
     }
 }
 
-/// A part of a multi that is recorded, with its path.
+/// The audit operation and path of a part of a multi; `None` if the part is not recorded.
 fn part_of_multi<'a>(txn: &'a Txn<'_>) -> Option<(Operation, &'a str)> {
     let operation = match txn {
         Txn::Create(_) => Operation::Create,
@@ -247,7 +248,7 @@ fn details(op: OpCode, mut body: Reader<'_>) -> Option<Details> {
             let acl = request.acl.map(|acl| acl_text(&acl)).unwrap_or_default();
             Some(Details { acl: Some(acl), ..of_path(&request.path) })
         }
-        // One that cannot be read is recorded as failed, too.
+        // A multi that cannot be decoded is still recorded, as a failure.
         Operation::Multi => {
             Some(Details { creates: creates(body).unwrap_or_default(), ..Details::default() })
         }
@@ -256,7 +257,8 @@ fn details(op: OpCode, mut body: Reader<'_>) -> Option<Details> {
     }
 }
 
-/// The paths of a multi's creates, with their types. ZooKeeper has none for a TTL node there.
+/// The paths of a multi's creates, with their types. ZooKeeper records no type for a TTL znode in a
+/// multi.
 fn creates(body: Reader<'_>) -> Option<Vec<(String, &'static str)>> {
     let mut creates = Vec::new();
     let mut ops = MultiIter::new(body);
@@ -277,7 +279,7 @@ fn creates(body: Reader<'_>) -> Option<Vec<(String, &'static str)>> {
     Some(creates)
 }
 
-/// ZooKeeper's name for the kind of node that a create asks for.
+/// ZooKeeper's name for the znode type that a create requests.
 fn type_name(flags: i32) -> Option<&'static str> {
     let CreateMode { ephemeral, sequential, container, ttl } = CreateMode::from_flags(flags)?;
     Some(match (ephemeral, sequential) {
@@ -291,7 +293,7 @@ fn type_name(flags: i32) -> Option<&'static str> {
     })
 }
 
-/// An access list as `scheme:id:permissions`, one entry behind the other.
+/// Formats an ACL as concatenated `scheme:id:permissions` entries.
 fn acl_text(acls: &Acls<'_>) -> String {
     let mut text = String::new();
     for acl in acls.iter() {

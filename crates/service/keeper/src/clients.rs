@@ -1,23 +1,23 @@
-//! How the member reaches the connections of its server.
+//! The member's interface to the client connections of its server.
 
 use crate::Connection;
 use base::{ConnectionId, Time};
 
-/// The connections of this server, as the member's half of the service reaches them. Only called
-/// while the tree stands still.
+/// The client connections of this server, as seen by the member's half of the service. Only called
+/// while the tree cannot change.
 pub trait Clients {
-    /// Runs `act` on a connection, if it still exists. The implementation then sends its output,
-    /// and asks again whether it takes more.
+    /// Runs `act` on a connection, if it still exists. The implementation then sends the
+    /// connection's output and checks again whether it accepts more input.
     fn with(&mut self, connection: ConnectionId, act: &mut dyn FnMut(&mut Connection));
 
-    /// When the connection last heard its client; `None` if it is gone.
+    /// When the connection last received data from its client; `None` if it no longer exists.
     fn last_heard(&mut self, connection: ConnectionId) -> Option<Time> {
         let mut heard = None;
         self.with(connection, &mut |c| heard = Some(c.last_heard()));
         heard
     }
 
-    /// Shows every connection, in an order that depends on nothing but their ids.
+    /// Visits every connection, in an order that depends only on their ids.
     fn look_at_all(&mut self, look: &mut dyn FnMut(&Connection));
 
     /// As [`Clients::with`], for every connection.
@@ -27,14 +27,14 @@ pub trait Clients {
         ids.into_iter().for_each(|id| self.with(id, act));
     }
 
-    /// Closes every connection, because this member serves nobody for now. When the first client
-    /// learns of that, the server must already answer that it does not serve.
+    /// Closes every connection, because this member has stopped serving. The server must already
+    /// report that it is not serving when the first client notices.
     fn close_all(&mut self) {
         self.with_all(&mut |connection| connection.close());
     }
 }
 
-/// The connections of a member that has none, such as one whose data a tool replays.
+/// An empty set of connections, for example for a member whose data a tool replays.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct NoClients;
 

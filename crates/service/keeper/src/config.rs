@@ -7,64 +7,65 @@ use wire::quorum::Rules;
 
 /// The settings of the service. They do not change while it runs.
 ///
-/// Every read looks at them, so they are aligned to a pair of cache lines: what is written next to
-/// them in memory does not slow the readers down.
+/// Every read accesses them, so they are aligned to a pair of cache lines to avoid false sharing
+/// with adjacent data.
 #[derive(Clone, Debug)]
 #[repr(align(128))]
 pub struct Config {
-    /// The unit in which sessions expire (`tickTime`): a session ends up to one tick after its
-    /// time-out.
+    /// The granularity of session expiry (`tickTime`): a session ends up to one tick after its
+    /// timeout.
     pub tick: Duration,
-    /// The shortest session time-out that a client can get (`minSessionTimeout`). If it is too
-    /// short, a client's pause or an election ends the session.
+    /// The shortest session timeout that a client can negotiate (`minSessionTimeout`). If it is too
+    /// short, a client pause or an election expires the session.
     pub session_timeout_min: Duration,
-    /// The longest session time-out that a client can get (`maxSessionTimeout`). The ephemeral
-    /// nodes of a client that has died stay for as long.
+    /// The longest session timeout that a client can negotiate (`maxSessionTimeout`). The ephemeral
+    /// znodes of a crashed client can remain for this long.
     pub session_timeout_max: Duration,
-    /// Whether new sessions are known to this member alone, which saves two writes for each. A
-    /// server without other members knows all of them anyway.
+    /// Whether new sessions are local to this member, which saves two writes per session. A
+    /// standalone server knows all sessions anyway.
     pub local_sessions: LocalSessions,
-    /// After how long without a quorum this member serves reads to clients that accept a read-only
-    /// server. `None` for never.
+    /// How long this member must be without a quorum before it serves reads to clients that accept
+    /// a read-only server. `None` disables read-only mode.
     pub read_only_after: Option<Duration>,
-    /// Whether this is a server without other members. Then everything that was decided is here, so
-    /// after a failed disk its reads still miss nothing.
+    /// Whether this is a standalone server. Such a server has every committed write, so its reads
+    /// remain up to date after a disk failure.
     pub alone: bool,
     /// The top byte of new session ids: `myid`, or 1 on a standalone server. Two members with the
-    /// same one could give two clients the same session.
+    /// same value could give two clients the same session id.
     pub server_id: u8,
     /// The longest frame that is accepted from a client, in bytes (`jute.maxbuffer`).
     pub frame_size_max: usize,
     /// The longest string or buffer inside a record, in bytes.
     pub field_size_max: usize,
-    /// How the field `ephemeralOwner` is read, and whether nodes with a time to live can be
-    /// created.
+    /// How the `ephemeralOwner` field is interpreted, and whether TTL znodes can be created.
     pub owners: OwnerRules,
     /// Whether writes beyond a hard quota are refused (`enforceQuota`); otherwise they are only
     /// reported.
     pub enforce_quota: bool,
-    /// Whether clients can change the members (`reconfigEnabled`).
+    /// Whether clients can reconfigure the ensemble (`reconfigEnabled`).
     pub reconfig_enabled: bool,
-    /// The rules by which the text of a configuration is read.
+    /// The rules for parsing the text of an ensemble configuration.
     pub membership: Rules,
     /// Whether each transaction carries a digest of the tree, and members compare it with their
     /// own.
     pub digest: bool,
-    /// Whether a transaction that ends a session lists the nodes that it deletes.
+    /// Whether a transaction that closes a session lists the znodes that it deletes.
     pub close_session_txn: bool,
-    /// Who counts as a superuser, and how identities are proved.
+    /// Authentication and superuser settings.
     pub auth: auth::Config,
-    /// How clients can log in by SASL; `None` if they cannot.
+    /// The acceptor for SASL authentication of clients; `None` if SASL is disabled.
     pub logins: Option<Arc<dyn sasl::Acceptor>>,
-    /// Whether a client whose login has failed may stay (`allowSaslFailedClients`).
+    /// Whether a client stays connected after its SASL authentication fails
+    /// (`allowSaslFailedClients`).
     pub keeps_failed_logins: bool,
-    /// How often empty containers and expired nodes are looked for, and how fast they are deleted.
+    /// How often the server scans for empty containers and expired TTL znodes, and how fast it
+    /// deletes them.
     pub reaper: ReaperConfig,
-    /// How long a write may have waited before this member refuses to begin it
-    /// (`throttled_op_wait_time`); `None` for any time.
+    /// How long a write may be queued before this member rejects it as throttled
+    /// (`throttled_op_wait_time`); `None` for no limit.
     pub throttled_op_wait: Option<Duration>,
-    /// Whether reads are linearizable if the session does not say what it wants (`quorate.reads`).
-    /// Without other members all reads are.
+    /// Whether reads are linearizable for sessions that do not choose a read level
+    /// (`quorate.reads`). On a standalone server all reads are linearizable.
     pub linearizable_reads: bool,
     /// Whether the service reports every write for the audit log (`audit.enable`).
     pub audit: bool,
@@ -75,26 +76,26 @@ pub struct Config {
 pub enum LocalSessions {
     /// All members know every session (`localSessionsEnabled=false`).
     Off,
-    /// Only the member that opened a session knows it. Such a session cannot have ephemeral nodes.
+    /// Only the member that opened a session knows it. Such a session cannot have ephemeral znodes.
     Fixed,
-    /// Only the member that opened a session knows it, until it creates an ephemeral node
+    /// Only the member that opened a session knows it, until the session creates an ephemeral znode
     /// (`localSessionsUpgradingEnabled=true`).
     Upgradable,
 }
 
-/// The pace at which empty containers and expired nodes are looked for and deleted.
+/// The rate at which empty containers and expired TTL znodes are found and deleted.
 #[derive(Clone, Copy, Debug)]
 pub struct ReaperConfig {
-    /// How long to wait between two searches.
+    /// The time between two scans.
     pub interval: Duration,
-    /// The most deletions in a minute, so that clients' writes are not held up.
+    /// The maximum number of deletions per minute, so that client writes are not delayed.
     pub per_minute_max: u32,
-    /// After how long a container is deleted that never had a child; `None` keeps it.
+    /// The age at which a container that never had a child is deleted; `None` keeps it.
     pub never_used: Option<Duration>,
 }
 
 impl Config {
-    /// The defaults of a server without other members, with ZooKeeper's tick of 3 s.
+    /// The defaults of a standalone server, with ZooKeeper's tick of 3 s.
     #[must_use]
     pub fn standalone() -> Config {
         let tick = Duration::from_millis(3000);
@@ -128,7 +129,7 @@ impl Config {
         }
     }
 
-    /// The session time-out that a client gets if it asks for `ms`.
+    /// The session timeout that a client gets if it requests `ms`.
     #[must_use]
     pub fn negotiate_timeout(&self, ms: i32) -> i32 {
         let bound = |d: Duration| i32::try_from(d.as_millis()).unwrap_or(i32::MAX);

@@ -1,48 +1,49 @@
-//! Cuts a byte stream into frames, and tells four-message words from them.
+//! Splits a byte stream into frames, and distinguishes four-letter words from them.
 
 use std::ops::Range;
 
-/// The first piece of the bytes that have come.
+/// The first item in the received bytes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Frame {
-    /// It is not complete yet.
+    /// The item is not complete yet.
     Incomplete {
-        /// How many bytes there must be in all.
+        /// The total number of bytes needed.
         needed: usize,
     },
-    /// The first four bytes of a connection are a command (a "four-message word"), not a length.
+    /// The first four bytes of a connection are a command (a "four-letter word"), not a length.
     Word([u8; 4]),
-    /// A whole frame; here are its contents.
+    /// A complete frame, with the range of its payload.
     Payload(Range<usize>),
 }
 
-/// A frame claims a length that is not allowed. The connection is closed without a reply.
+/// A frame declares an invalid length. The connection is closed without a reply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FrameError {
-    /// The length that it claims, in bytes.
+    /// The declared length, in bytes.
     pub length: i32,
 }
 
-/// Cuts the bytes of one connection into frames.
+/// Splits the bytes of one connection into frames.
 #[derive(Clone, Copy, Debug)]
 pub struct Frames {
     /// Longest payload, in bytes.
     payload_size_max: usize,
-    /// Whether a frame has come already. After the first one, everything is a length.
+    /// Whether a frame was already received. Four-letter words are only recognized before the first
+    /// frame.
     started: bool,
 }
 
 impl Frames {
-    /// For a new connection.
+    /// Creates the state for a new connection.
     #[must_use]
     pub fn new(payload_size_max: usize) -> Frames {
         Frames { payload_size_max, started: false }
     }
 
-    /// What stands at the front of `bytes`. `is_word` says whether four bytes are a command.
+    /// Parses the item at the start of `bytes`. `is_word` decides whether four bytes are a command.
     ///
     /// # Errors
-    /// If it is a length that no frame may have: negative, zero or too large.
+    /// If the length is negative, zero or too large.
     pub fn next(
         &mut self,
         bytes: &[u8],

@@ -1,18 +1,18 @@
-//! The member's half of the service: it has requests ordered, applies the transactions that come
-//! back, and answers the clients.
+//! The member's half of the service: it submits requests for ordering, applies the delivered
+//! transactions, and replies to the clients.
 //!
-//! The engine says which role a member has:
-//! - The *primary* turns requests into transactions, those of its own clients and those that
-//!   replicas forward. It also ends sessions whose clients are silent.
-//! - A *replica* forwards the writes of its clients, and answers them when it applies their
-//!   transactions.
-//! - An *active* member is one of many that order the writes of their own clients, without a
-//!   primary. Every member works out what a write does when it is delivered.
-//! - *Without a quorum* a member serves nobody; after a while, reads to clients that accept that.
+//! The engine determines the member's role:
+//! - The *primary* turns requests into transactions, both those of its own clients and those that
+//!   replicas forward. It also expires sessions.
+//! - A *replica* forwards its clients' writes, and replies when it applies their transactions.
+//! - An *active* member proposes its own clients' writes, as all other members do; there is no
+//!   primary. Every member executes a write when it is delivered.
+//! - *Without a quorum* a member serves no clients. After a delay it can serve reads to clients
+//!   that accept a read-only server.
 //!
-//! Invariants: every write that was prepared or forwarded is answered exactly once, in the order of
-//! its session, or its connection is closed. While the journal works, nothing is answered before it
-//! is delivered. A member that leaves a role closes the connections that it had in it.
+//! Invariants: every write that was prepared or forwarded is answered exactly once, in session
+//! order, or its connection is closed. While the journal works, no write is answered before it is
+//! delivered. A member that leaves a role closes the connections that it had in that role.
 
 mod active;
 mod apply;
@@ -73,27 +73,27 @@ pub struct Keeper {
 /// The role of this member's service.
 #[derive(Debug)]
 enum Serving {
-    /// It orders writes.
+    /// Orders writes.
     Primary(Box<Primary>),
-    /// It forwards writes to the primary.
+    /// Forwards writes to the primary.
     Replica(Box<Replica>),
-    /// It orders the requests of its clients, as all others do with theirs.
+    /// Proposes its own clients' requests, as all other members do.
     Active(Box<Active>),
-    /// It has no quorum, and serves nobody.
+    /// Has no quorum, and serves no clients.
     WithoutQuorum {
-        /// When it begins to serve reads to clients that accept a read-only server, if it still has
-        /// no quorum then.
+        /// When the member enters read-only mode if it still has no quorum.
         read_only_at: Option<Time>,
     },
-    /// It has had no quorum for long, and serves reads to clients that accept that.
+    /// Has had no quorum for a long time, and serves reads to clients that accept a read-only
+    /// server.
     ReadOnly,
-    /// Its disk has failed. It refuses writes until it is started again; without other members it
-    /// goes on serving reads.
+    /// The disk has failed. The member rejects writes until it is restarted. A standalone server
+    /// keeps serving reads.
     Silent,
 }
 
 impl Serving {
-    /// What own clients wait for, if this member itself proposes what they want.
+    /// The in-flight requests of this member's clients, if the member proposes their writes itself.
     fn inflight(&mut self) -> Option<&mut Inflight> {
         match self {
             Serving::Primary(primary) => Some(&mut primary.inflight),
@@ -106,31 +106,32 @@ impl Serving {
     }
 }
 
-/// The part of the service that outlives its roles: sessions, and work for connections.
+/// The part of the service that persists across roles: sessions, and pending actions on
+/// connections.
 #[derive(Debug)]
 struct Service {
     config: Arc<Config>,
-    /// Over an engine that orders requests, the settings under which they are executed.
+    /// With an engine that orders requests, the settings under which they are executed.
     in_force: InForce,
-    /// `None` on a server alone: all times in its tree come from one clock.
+    /// `None` on a standalone server, where all timestamps in the tree are from one clock.
     ages: Option<Ages>,
-    /// The sessions that all members know.
+    /// The global sessions, which all members know.
     sessions: Expiry,
-    /// The sessions that only this member knows.
+    /// The local sessions, which only this member knows.
     locals: Expiry,
-    /// Sessions that all members have known, and that have ended lately.
+    /// Global sessions that have ended recently.
     ended: locals::Ended,
     session_ids: SessionIds,
-    /// What must be done to connections, oldest first.
+    /// Pending actions on connections, oldest first.
     ready: Vec<Ready>,
-    /// Events for the trace that were not taken yet.
+    /// Trace events that were not taken yet.
     events: Vec<Event>,
-    /// What the audit log must know of requests under way; `None` if there is no such log.
+    /// The audit notes for requests in flight; `None` if the audit log is disabled.
     trail: Option<Box<Trail>>,
     divergence: divergence::Divergence,
 }
 
-/// The tree, the time and the members at the moment at which a request is prepared.
+/// The tree, the time and the membership at the moment a request is prepared.
 #[derive(Clone, Copy)]
 struct Moment<'a> {
     tree: &'a Tree,
@@ -139,7 +140,7 @@ struct Moment<'a> {
     members: AskMembers<'a>,
 }
 
-/// The request that an answer belongs to.
+/// Identifies the request that a reply belongs to.
 #[derive(Clone, Copy, Debug)]
 struct Asked {
     connection: ConnectionId,
@@ -147,7 +148,7 @@ struct Asked {
     op: OpCode,
 }
 
-/// Something that must be done to a connection when it can be reached.
+/// An action on a connection, pending until the connections are accessible.
 #[derive(Debug)]
 enum Ready {
     Established {
@@ -161,22 +162,22 @@ enum Ready {
     Close {
         connection: ConnectionId,
     },
-    /// Its oldest linearizable reads may run on the tree as it is.
+    /// The connection's oldest linearizable reads may run on the current tree.
     Confirmed {
         connection: ConnectionId,
     },
-    /// What it holds may leave.
+    /// The output that the connection holds back may be sent.
     LetGo {
         connection: ConnectionId,
     },
-    /// All connections are closed: the member has left its role.
+    /// Close all connections, because the member has left its role.
     CloseAll,
-    /// A request that was not ordered gets its reply, for all before it are answered.
+    /// Reply to a request that was not ordered, now that all earlier requests are answered.
     Answer {
         origin: Asked,
         err: i32,
     },
-    /// A sync is done; `body` is that of the request.
+    /// A sync has completed. `body` is the body of the request.
     Synced {
         origin: Asked,
         body: Box<[u8]>,
@@ -184,7 +185,7 @@ enum Ready {
 }
 
 impl Keeper {
-    /// A service without a role: it serves nobody yet.
+    /// Creates a service that has no role yet and serves no clients.
     #[must_use]
     pub fn new(config: Arc<Config>, wall: WallTime) -> Keeper {
         let service = Service {
@@ -210,13 +211,13 @@ impl Keeper {
         &self.service.config
     }
 
-    /// The sessions that all members know, by deadline.
+    /// The global sessions, which all members know, by deadline.
     #[must_use]
     pub fn expiry(&self) -> &Expiry {
         &self.service.sessions
     }
 
-    /// The sessions that only this member knows, by deadline.
+    /// The local sessions, which only this member knows, by deadline.
     #[must_use]
     pub fn local_sessions(&self) -> &Expiry {
         &self.service.locals
@@ -228,13 +229,13 @@ impl Keeper {
         matches!(self.role, Serving::Primary(_) | Serving::Replica(_) | Serving::Active(_))
     }
 
-    /// Whether this member orders writes, its own clients' and those of replicas.
+    /// Whether this member orders writes, both for its own clients and for replicas.
     #[must_use]
     pub fn is_primary(&self) -> bool {
         matches!(self.role, Serving::Primary(_))
     }
 
-    /// How many writes are ordered or forwarded, and not answered.
+    /// The number of writes that were proposed or forwarded and are not answered yet.
     #[must_use]
     pub fn outstanding(&self) -> usize {
         match &self.role {
@@ -250,28 +251,27 @@ impl Keeper {
         into.append(&mut self.service.events);
     }
 
-    /// This member orders writes from now on; the first gets the zxid after `last`. Every session
-    /// gets its full time-out from `now` on. The tree must hold everything that was delivered
-    /// before.
+    /// Makes this member the primary. Its first write gets the zxid after `last`. Every session's
+    /// timeout restarts at `now`. The tree must contain everything that was delivered before.
     pub fn become_primary(&mut self, tree: &Tree, last: Zxid, now: Time) {
         self.leave();
         self.service.track_all(tree, now);
         self.role = Serving::Primary(Box::new(Primary::new(&self.service.config, last, now)));
     }
 
-    /// This member forwards writes to a primary from now on. The tree must hold everything that was
-    /// delivered before.
+    /// Makes this member a replica, which forwards writes to the primary. The tree must contain
+    /// everything that was delivered before.
     pub fn become_replica(&mut self, tree: &Tree, now: Time) {
         self.leave();
         self.service.track_all(tree, now);
         self.role = Serving::Replica(Box::default());
     }
 
-    /// This member puts the requests of its clients into the order from now on, as all others do. The
-    /// tree must hold everything that was delivered before.
+    /// Makes this member active: it proposes its own clients' requests, as all other members do.
+    /// The tree must contain everything that was delivered before.
     ///
-    /// If it does so already, the members that it is connected to have changed. It keeps its clients,
-    /// and proposes again what the engine has dropped.
+    /// If the member is already active, a new view begins. The member keeps its clients, and
+    /// proposes again the requests that the engine dropped.
     pub fn become_active(&mut self, tree: &Tree, now: Time, out: &mut Outgoing) {
         if let Serving::Active(active) = &mut self.role {
             return active.begin_view(&self.service, tree, out);
@@ -282,8 +282,8 @@ impl Keeper {
             Serving::Active(Box::new(Active::new(&self.service.config, tree.last_zxid(), now)));
     }
 
-    /// The engine has dropped what an active member has proposed and what is not delivered.
-    /// [`Keeper::become_active`] follows, as soon as all deliveries before are applied. Until then
+    /// Reports that the engine has dropped this active member's undelivered proposals.
+    /// [`Keeper::become_active`] follows as soon as all earlier deliveries are applied. Until then
     /// this member proposes nothing.
     pub fn await_view(&mut self, out: &mut Outgoing) {
         if let Serving::Active(active) = &mut self.role {
@@ -291,24 +291,24 @@ impl Keeper {
         }
     }
 
-    /// Says whether an active member sees to what the time brings: the ends of sessions, and of nodes
-    /// that have had their time. One member does it for all.
+    /// Sets whether this active member expires sessions and deletes expired znodes. One member does
+    /// this for the whole ensemble.
     pub fn keep_time(&mut self, keeps_time: bool, now: Time) {
         if let Serving::Active(active) = &mut self.role {
             active.keep_time(&mut self.service, keeps_time, now);
         }
     }
 
-    /// This member has lost its quorum. The outcome of everything under way is unknown. Sessions
-    /// live on, and their clients go to other members.
+    /// Handles the loss of the quorum. The outcome of every request in flight is unknown. Sessions
+    /// remain alive, and their clients move to other members.
     pub fn lose_quorum(&mut self) {
         self.leave();
         self.role = Serving::WithoutQuorum { read_only_at: None };
     }
 
-    /// The disk has failed. The outcome of everything under way is unknown, so those connections
-    /// are closed. Without other members the remaining clients can go on reading; with others they
-    /// are better served there.
+    /// Handles a disk failure. The outcome of every request in flight is unknown, so those
+    /// connections are closed. On a standalone server the remaining clients can continue to read.
+    /// In an ensemble all are disconnected, because other members can serve them better.
     pub fn become_silent(&mut self) {
         if !self.service.config.alone {
             return self.lose_quorum();
@@ -320,8 +320,8 @@ impl Keeper {
         self.role = Serving::Silent;
     }
 
-    /// Leaves a role in which clients were served. They connect again, here or elsewhere. A client
-    /// whose session only this member knew gets a new one.
+    /// Leaves a role in which clients were served. They reconnect to this or another member. A
+    /// client with a local session gets a new session.
     fn leave(&mut self) {
         self.service.locals = Expiry::new(self.service.config.tick);
         self.service.trail = self.service.config.audit.then(Box::default);
@@ -337,7 +337,7 @@ impl Keeper {
         }
     }
 
-    /// Orders or forwards what connections ask for, in their order.
+    /// Proposes or forwards the connections' submissions, in order.
     pub fn prepare(
         &mut self,
         tree: &Tree,
@@ -368,7 +368,7 @@ impl Keeper {
         }
     }
 
-    /// Ends the sessions whose time is over, and deletes nodes that have expired.
+    /// Ends expired sessions and deletes expired znodes.
     pub fn expire(
         &mut self,
         tree: &Tree,
@@ -388,16 +388,17 @@ impl Keeper {
         self.read_only_if_due(now);
     }
 
-    /// Notes that everything in the tree was written by `now`: nodes with a time to live age from
-    /// such notes. [`Keeper::expire`] does it too; a replica needs this call with each heartbeat.
+    /// Records that everything in the tree was written by `now`. The age of TTL znodes is derived
+    /// from these marks. [`Keeper::expire`] also does this; a replica needs this call on each
+    /// heartbeat.
     pub fn note_time(&mut self, tree: &Tree, now: Time) {
         if let Some(ages) = &mut self.service.ages {
             ages.note(tree.last_zxid(), now);
         }
     }
 
-    /// The sessions whose clients were heard since the last call, each with its time-out, in the form
-    /// that [`Keeper::heard`] reads. Empty for a primary, which needs to tell nobody.
+    /// The sessions that were active since the last call, each with its timeout, in the format that
+    /// [`Keeper::heard`] reads. Empty on a primary, which expires sessions itself.
     pub fn heartbeat(&mut self, clients: &mut dyn Clients, now: Time) -> Bytes {
         match &mut self.role {
             Serving::Replica(replica) => replica.heard.report(&self.service.locals, clients, now),
@@ -436,7 +437,7 @@ impl Keeper {
                 locals.into_iter().chain(active.deadline(&self.service)).min()
             }
             Serving::WithoutQuorum { read_only_at } => *read_only_at,
-            Serving::Replica(_) | Serving::ReadOnly | Serving::Silent => locals, // nothing else is ended here
+            Serving::Replica(_) | Serving::ReadOnly | Serving::Silent => locals, // local sessions
         }
     }
 }

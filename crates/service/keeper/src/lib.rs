@@ -1,14 +1,20 @@
-//! The ZooKeeper service over one total order and one tree: sessions, requests, watches.
+//! The ZooKeeper service on top of one total order and one tree: sessions, requests and watches.
 //!
 //! It has two halves, and neither does I/O:
-//! - A [`Connection`] reads what one client sends. It answers reads from the tree, where the
-//!   connection runs, and hands writes to the member as [`Submissions`].
-//! - The [`Keeper`] is the member's half. It checks writes against the tree and all that is
-//!   pending, and makes transactions of them. It applies the transactions that were decided,
-//!   answers the clients, notifies watchers, and ends silent sessions.
+//! - A [`Connection`] processes the requests of one client. It serves reads directly from the tree,
+//!   and passes writes to the member as [`Submissions`].
+//! - The [`Keeper`] is the member's half. It validates writes against the tree and all pending
+//!   changes, and turns them into transactions. It applies committed transactions, replies to the
+//!   clients, notifies watchers, and expires sessions.
 //!
-//! Guarantees: each request gets one reply, in the order of the requests; an event comes before any
-//! reply that shows its change; no write is answered before it is decided.
+//! # Invariants
+//!
+//! - Each request gets one reply, in request order.
+//! - A watch event is sent before any reply that shows its change.
+//! - A write is not acknowledged before the engine has delivered it.
+//! - A failed request leaves no pending change behind.
+//! - A member closes its client connections when it changes its role. The exception is a standalone
+//!   server whose disk has failed, which keeps serving reads.
 
 mod ages;
 mod audit;

@@ -1,4 +1,4 @@
-//! What a change of the members is checked against.
+//! The membership state that a reconfiguration is validated against.
 
 use std::collections::BTreeSet;
 use wire::quorum::Membership;
@@ -8,16 +8,16 @@ use wire::quorum::Membership;
 pub struct Members {
     /// The version of the committed configuration.
     pub committed: i64,
-    /// The last configuration that was proposed. If it is later than the committed one, a change is
-    /// under way.
+    /// The last configuration that was proposed. If it is newer than the committed one, a
+    /// reconfiguration is in progress.
     pub last_seen: Membership,
     /// The members that have the primary's whole history, itself included. They must be a quorum of
     /// the new configuration.
     pub synced: BTreeSet<i64>,
-    /// Whether quorums may be made of groups.
+    /// Whether hierarchical quorums (groups) are supported.
     pub knows_groups: bool,
 }
 
-/// Gives the members, if this member is the primary of an ensemble. It is called only when they are
-/// to change.
+/// Returns the membership if this member is the primary of an ensemble. Only called for a
+/// reconfiguration.
 pub type AskMembers<'a> = &'a dyn Fn() -> Option<Members>;

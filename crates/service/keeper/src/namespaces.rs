@@ -1,14 +1,14 @@
-//! Counting by namespace: the first component of a path, as quotas are told apart.
+//! Per-namespace metrics. A namespace is the first component of a path, as for quotas.
 //!
-//! A namespace costs an allocation when it is first seen, and a look into a small map after that.
-//! The root belongs to none.
+//! A namespace costs an allocation when it is first seen, and a lookup in a small map after that.
+//! The root belongs to no namespace.
 
 use jute::Reader;
 use metrics::{Keyed, Metrics, Summary};
 use tree::OpResult;
 use wire::{CreateTxn, OpCode, Txn};
 
-/// Counts a read that gave so many bytes of data or names, and a stat.
+/// Counts a read that returned `bytes` bytes of data or names, plus a stat.
 pub(crate) fn read(metrics: &mut Metrics, path: &str, bytes: usize) {
     count(&mut metrics.sets.read_per_namespace, path.as_bytes(), bytes + STAT_SIZE);
 }
@@ -26,7 +26,7 @@ pub(crate) fn written(metrics: &mut Metrics, txn: &Txn<'_>, results: &[OpResult]
     }
 }
 
-/// A multi's operation, of which only the path and the size of the data are looked at.
+/// Counts one operation of a multi. Only its path and data size are decoded.
 fn part(set: &mut Keyed<Summary>, op: i32, body: &[u8]) {
     let mut r = Reader::new(body);
     let has_data = match OpCode::from_number(op) {
@@ -63,7 +63,7 @@ fn write(set: &mut Keyed<Summary>, txn: &Txn<'_>) {
     }
 }
 
-/// Only the namespace has to be text; a path that is not is none.
+/// Counts one access. Only the namespace must be valid UTF-8; otherwise the access is not counted.
 fn count(set: &mut Keyed<Summary>, path: &[u8], bytes: usize) {
     let Some(rest) = path.strip_prefix(b"/").filter(|rest| !rest.is_empty()) else { return };
     let size = (path.len() + bytes) as u64;
@@ -82,7 +82,7 @@ fn is_in(rest: &[u8], namespace: &[u8]) -> bool {
     rest.starts_with(namespace) && rest.get(namespace.len()).is_none_or(|next| *next == b'/')
 }
 
-/// Bytes of a stat: six longs and five ints.
+/// The size of a stat in bytes: six longs and five ints.
 const STAT_SIZE: usize = 68;
 
 #[cfg(test)]

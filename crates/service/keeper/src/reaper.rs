@@ -1,4 +1,4 @@
-//! Finds empty containers and expired nodes, and paces their deletion.
+//! Finds empty containers and expired TTL znodes, and rate-limits their deletion.
 
 use crate::ages::Ages;
 use crate::config::ReaperConfig;
@@ -7,21 +7,21 @@ use std::collections::VecDeque;
 use std::time::Duration;
 use tree::{ReapRules, Tree};
 
-/// Finds and deletes such nodes while this member is primary.
+/// Finds these znodes and schedules their deletion, while this member is responsible for expiry.
 #[derive(Debug)]
 pub(crate) struct Reaper {
     config: ReaperConfig,
-    /// The next search of the tree. It waits until all candidates are deleted.
+    /// The time of the next scan of the tree. The scan waits until all candidates are deleted.
     next_look: Time,
-    /// Nodes that were found and are not deleted yet.
+    /// Znodes that were found and are not deleted yet.
     candidates: VecDeque<String>,
-    /// The earliest time for the next deletion: they are spread over time, at most `per_minute_max`
-    /// in a minute.
+    /// The earliest time for the next deletion. Deletions are spread out to at most
+    /// `per_minute_max` per minute.
     next_deletion: Time,
 }
 
 impl Reaper {
-    /// A reaper that first searches one interval after `now`.
+    /// A reaper whose first scan is one interval after `now`.
     pub(crate) fn new(config: ReaperConfig, now: Time) -> Reaper {
         let next_look = now + config.interval;
         Reaper { config, next_look, candidates: VecDeque::new(), next_deletion: now }
@@ -31,7 +31,7 @@ impl Reaper {
         if self.candidates.is_empty() { self.next_look } else { self.next_deletion }
     }
 
-    /// The nodes to delete at `now`. Without `ages` the wall clock says how old a node is.
+    /// The znodes to delete at `now`. Without `ages`, a znode's age is taken from the wall clock.
     pub(crate) fn due(
         &mut self,
         tree: &Tree,

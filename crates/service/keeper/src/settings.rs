@@ -1,20 +1,21 @@
-//! The settings that decide what a request does, for ensembles whose members execute requests.
+//! The settings that determine the result of a request, for ensembles in which every member
+//! executes requests.
 //!
-//! They are replicated state: an entry of the log sets them, and the tree keeps them. A member's
-//! configuration file only says which settings it wants. So replaying a request gives the result that
-//! it had the first time, whatever the file says today.
+//! They are replicated state: a log entry sets them, and the tree stores them. A member's
+//! configuration file only states which settings the member wants. Replaying a request therefore
+//! gives its original result, whatever the file contains today.
 
 use crate::Config;
 use jute::{Reader, put_string};
 use wire::quorum::OrderedRequest;
 
-/// The settings of an ensemble, as entries and trees hold them. Each is `name=value`, in the form of
-/// [`Config::rules`].
+/// The settings of an ensemble, as stored in log entries and trees. Each is `name=value`, in the
+/// format of [`Config::rules`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Recorded {
-    /// The settings of all requests before the first change. A member needs them to replay requests
-    /// that precede the first record.
+    /// The settings for all requests before the first change. A member needs them to replay
+    /// requests that precede the first record.
     pub origin: Vec<String>,
     /// The settings since the last change; `None` if there was none.
     pub changed: Option<Vec<String>>,
@@ -27,7 +28,7 @@ impl Recorded {
         self.changed.as_ref().unwrap_or(&self.origin)
     }
 
-    /// The record in an item of the order, if the item is one.
+    /// The record in a log item, if the item is a settings entry.
     #[must_use]
     pub fn of_item(item: &[u8]) -> Option<Recorded> {
         let (request, _) = OrderedRequest::decode(item).ok()?;
@@ -64,8 +65,8 @@ impl Recorded {
 }
 
 impl Config {
-    /// The settings that decide the results of requests, as `name=value`. Where each member executes
-    /// requests for itself, all must use the same.
+    /// The settings that determine the results of requests, as `name=value`. If each member
+    /// executes requests itself, all must use the same settings.
     #[must_use]
     pub fn rules(&self) -> Vec<String> {
         let auth::Config { digest_enabled, skip_acl, x509, sasl, .. } = &self.auth;
@@ -108,7 +109,7 @@ impl Config {
 
     fn set_rule(&mut self, name: &str, value: &str) -> Option<()> {
         let flag = || value.parse::<bool>().ok();
-        // Whether a scheme is known, and its special user.
+        // Whether a scheme is enabled, and its special user.
         let scheme = || match value.strip_prefix("true ") {
             Some(user) => Some(Some(Some(user.to_owned()).filter(|user| !user.is_empty()))),
             None => (value == "false").then_some(None),
@@ -134,14 +135,14 @@ impl Config {
     }
 }
 
-/// The latest way of executing requests that this release knows. A release that changes what a request
-/// does raises it, and keeps the old behaviour for as long as a lower number is in force. Like any
-/// setting, the new number takes effect when all running members want it.
+/// The latest version of the request semantics that this release knows. A release that changes what
+/// a request does increments it, and keeps the old behaviour while a lower version is in force.
+/// Like any setting, the new version takes effect when all running members want it.
 const REQUESTS_VERSION: u32 = 1;
 
 pub(crate) const RECONFIG: &str = "reconfigEnabled";
-/// Each member follows its own file in this setting, which changes no result. It is among the rules
-/// because members of older releases compare it.
+/// Each member takes this setting from its own file, because it changes no result. It is listed
+/// among the rules because older releases compare it.
 pub(crate) const DIGEST: &str = "digest.enabled";
 
 const ORIGIN: &str = "origin ";

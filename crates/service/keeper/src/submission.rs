@@ -1,7 +1,7 @@
-//! What connections hand to the member: requests in order, their bodies in one buffer.
+//! The requests that connections pass to the member: in order, with their bodies in one buffer.
 //!
-//! A batch is filled by many connections and drained whole; both its vectors are used again, so
-//! a request costs one copy of its body and no allocation.
+//! Many connections fill a batch, and it is drained as a whole. Both its vectors are reused, so a
+//! request costs one copy of its body and no allocation.
 
 use crate::Access;
 use base::{ConnectionId, SessionId, Time};
@@ -9,36 +9,36 @@ use std::ops::Range;
 use std::sync::Arc;
 use wire::{Id, OpCode, PASSWORD_SIZE};
 
-/// The identities that a connection had when the request came.
+/// The identities that a connection had when the request arrived.
 pub type Ids = Arc<Vec<Id>>;
 
 /// A request that a connection cannot answer from the tree, and hands to the keeper.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Ask {
-    /// To order a write of its session. This is the operation.
+    /// Order a write of the session, with this operation.
     Write(OpCode),
-    /// To open a session.
+    /// Open a session.
     Open {
-        /// The session time-out that was agreed on, in ms.
+        /// The negotiated session timeout, in ms.
         timeout_ms: i32,
-        /// The least that the client accepts: some clients put up with a read-only server.
+        /// The minimum access that the client accepts. Some clients accept a read-only server.
         access: Access,
     },
-    /// To go on with a session that the client names.
+    /// Resume the session that the client names.
     Renew {
-        /// The session time-out that was agreed on, in ms.
+        /// The negotiated session timeout, in ms.
         timeout_ms: i32,
-        /// The least that the client accepts: some clients put up with a read-only server.
+        /// The minimum access that the client accepts. Some clients accept a read-only server.
         access: Access,
-        /// The password that the client has given.
+        /// The password that the client sent.
         password: Option<[u8; PASSWORD_SIZE]>,
     },
-    /// To find out what its linearizable reads must see. [`crate::Connection::confirmed`] takes the
-    /// answer.
+    /// Get a read index for the connection's linearizable reads. The response goes to
+    /// [`crate::Connection::confirmed`].
     ReadIndex,
-    /// To note that the connection is gone. The session may come back on another one.
+    /// Record that the connection has closed. The session may resume on another connection.
     Detach {
-        /// When the client was last heard: its time-out counts from then.
+        /// When the client was last active. Its session timeout counts from then.
         last_heard: Time,
     },
 }
@@ -48,15 +48,15 @@ pub enum Ask {
 pub struct Submission {
     /// The connection that gets the reply.
     pub connection: ConnectionId,
-    /// The session in whose name it is made.
+    /// The session that makes the request.
     pub session: SessionId,
     /// The client's number for the request.
     pub xid: i32,
     /// The request itself.
     pub ask: Ask,
-    /// The client's identities, by which access lists are checked.
+    /// The client's identities, for ACL checks.
     pub ids: Ids,
-    /// When the request came. Its latency counts from then.
+    /// When the request arrived. Its latency counts from then.
     pub arrived: Time,
     /// The position of its body in the buffer.
     body: Range<usize>,
@@ -70,13 +70,13 @@ pub struct Submissions {
 }
 
 impl Submissions {
-    /// Whether there are none.
+    /// Whether there are no requests.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.items.is_empty()
     }
 
-    /// How many requests there are.
+    /// The number of requests.
     #[must_use]
     pub fn len(&self) -> usize {
         self.items.len()
@@ -115,7 +115,7 @@ impl Submissions {
             .is_some_and(|last| last.connection == connection && last.ask == Ask::ReadIndex)
     }
 
-    /// Moves all of `other` behind what is here.
+    /// Moves all requests of `other` to the end of this batch.
     pub fn append(&mut self, other: &mut Submissions) {
         let shift = self.bodies.len();
         self.bodies.append(&mut other.bodies);
@@ -143,17 +143,17 @@ impl Submissions {
 pub struct Origin<'a> {
     /// The connection that gets the reply.
     pub connection: ConnectionId,
-    /// The session in whose name it is made.
+    /// The session that makes the request.
     pub session: SessionId,
     /// The client's number for the request.
     pub xid: i32,
     /// The client's identities.
     pub ids: &'a Ids,
-    /// The arrival of the request, from which its latency counts.
+    /// When the request arrived. Its latency counts from then.
     pub arrived: Time,
 }
 
-/// How many bytes of memory an empty batch keeps: a few full socket buffers.
+/// The body capacity in bytes that an empty batch keeps: a few full socket buffers.
 const BODIES_KEPT_MAX: usize = 1 << 20;
-/// For how many requests an empty batch keeps room.
+/// The request capacity that an empty batch keeps.
 const ITEMS_KEPT_MAX: usize = 1 << 12;

@@ -1,4 +1,5 @@
-//! The keeper and its connections together, over a tree and an order that a test moves by hand.
+//! Tests of the keeper together with its connections and a tree. Each test delivers the proposals
+//! manually.
 
 mod audit;
 mod ensemble;

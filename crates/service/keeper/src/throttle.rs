@@ -1,28 +1,28 @@
-//! A token bucket for new connections.
+//! A token bucket that rate-limits new connections.
 //!
-//! A connect request takes tokens by its kind; without enough of them it is closed, and the
-//! client comes back later. With a freeze time, an empty bucket raises the probability that
-//! connections are closed at random before they cost anything, and a full one lowers it.
+//! A connect request costs a number of tokens that depends on its kind. If there are not enough,
+//! the connection is closed and the client retries later. With a freeze time, an empty bucket
+//! raises the probability that connections are dropped at random before they use any tokens, and a
+//! full bucket lowers it.
 //! Source: ZooKeeper's `BlueThrottle`.
 
 use base::{Rng, Time};
 use std::time::Duration;
 
-/// How many new connections are let in. With `tokens` 0 the throttle is off.
+/// Rate limit settings for new connections. The throttle is disabled if `tokens` is 0.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct ThrottleConfig {
     /// The size of the bucket: how many tokens a burst of connections may take at once.
     pub tokens: u32,
-    /// How long to wait between two refills.
+    /// The interval between two refills.
     pub fill_time: Duration,
-    /// How many tokens a refill brings. Divided by `fill_time` it is the rate that can last.
+    /// The tokens added per refill. Divided by `fill_time`, this is the sustained rate.
     pub fill_count: u32,
-    /// How long the drop probability stays before it may change again; `None` drops no connections
-    /// at random.
+    /// The minimum time between changes of the drop probability; `None` disables random drops.
     pub freeze_time: Option<Duration>,
     /// How much the probability rises when the bucket is empty.
     pub drop_increase: f64,
-    /// How much the probability falls when there are enough again.
+    /// How much the probability falls when the bucket has enough tokens again.
     pub drop_decrease: f64,
     /// The probability falls while at most this share of the bucket is used.
     pub decrease_ratio: f64,
@@ -53,13 +53,13 @@ impl ConnectThrottle {
         }
     }
 
-    /// Whether a connect request that costs `need` tokens is let in.
+    /// Whether a connect request that costs `need` tokens is admitted.
     pub fn admit(&mut self, now: Time, need: u32) -> bool {
         if self.config.tokens == 0 {
             return true;
         }
         self.fill(now);
-        // Before the draw: at a probability of 1 nothing after it would run again.
+        // Adjust before drawing: at a probability of 1, the code after the draw never runs.
         self.adjust(now);
         if self.drop_probability > 0.0 && self.draw() < self.drop_probability {
             return false;

@@ -1,9 +1,10 @@
 //! The watch table: which connections are notified of changes at which paths.
 //!
-//! A watch is a bit per (path, connection, mode) in one of two managers: data (getData, exists,
-//! addWatch) and child (getChildren, addWatch persistent). Watches belong to a connection and go
-//! with it. Invariant: a path is in a connection's index exactly if the connection is in the
-//! path's entry.
+//! A watch is one bit per (path, connection, mode) in one of two managers: data (getData, exists,
+//! addWatch) and child (getChildren, persistent addWatch). Watches belong to a connection and are
+//! removed with it.
+//! Invariant: a path is in a connection's index if and only if the connection is in the path's
+//! entry.
 
 use base::ConnectionId;
 use metrics::{Distribution, Metrics};
@@ -49,9 +50,9 @@ struct Manager {
     paths: FxHashMap<Arc<str>, Watchers>,
     /// The paths that each connection watches.
     connections: FxHashMap<ConnectionId, BTreeSet<Arc<str>>>,
-    /// How many pairs of a path and a connection there are.
+    /// The number of (path, connection) pairs.
     watches: usize,
-    /// How many of them are recursive. If there are none, an event need not be looked up at the
+    /// The number of recursive watches. If there are none, an event needs no lookup at the
     /// ancestors of its path.
     recursive: usize,
 }
@@ -61,19 +62,19 @@ struct Manager {
 pub struct Watches {
     data: Manager,
     child: Manager,
-    /// Memory that [`Watches::triggered`] uses again.
+    /// A buffer that [`Watches::triggered`] reuses.
     hit: Vec<ConnectionId>,
     metrics: Metrics,
 }
 
 impl Watches {
-    /// The counters that are used by the thread that has the table: of triggered watches, and of
-    /// what is applied.
+    /// The metrics that the thread holding the table updates: for triggered watches and for applied
+    /// transactions.
     pub fn metrics(&mut self) -> &mut Metrics {
         &mut self.metrics
     }
 
-    /// Sets a one-shot watch on the data or the existence of a node.
+    /// Sets a one-shot watch on the data or the existence of a znode.
     pub fn watch_data(&mut self, connection: ConnectionId, path: &str) {
         self.data.add(connection, path, STANDARD);
     }
@@ -83,7 +84,7 @@ impl Watches {
         self.child.add(connection, path, STANDARD);
     }
 
-    /// Sets a watch that stays.
+    /// Sets a persistent watch.
     pub fn add(&mut self, connection: ConnectionId, path: &str, mode: AddWatchMode) {
         match mode {
             AddWatchMode::Persistent => {
@@ -94,7 +95,7 @@ impl Watches {
         }
     }
 
-    /// Whether such a watch is set.
+    /// Whether the connection has a watch of this type on the path.
     #[must_use]
     pub fn contains(&self, connection: ConnectionId, path: &str, of: WatcherType) -> bool {
         match of {
@@ -109,7 +110,7 @@ impl Watches {
         }
     }
 
-    /// Removes such watches; returns whether there were any.
+    /// Removes the connection's watches of this type on the path. Returns whether there were any.
     pub fn remove(&mut self, connection: ConnectionId, path: &str, of: WatcherType) -> bool {
         match of {
             WatcherType::Children => self.child.remove(connection, path, STANDARD),
@@ -126,7 +127,7 @@ impl Watches {
         }
     }
 
-    /// Removes all watches of a connection that is gone.
+    /// Removes all watches of a closed connection.
     pub fn remove_connection(&mut self, connection: ConnectionId) {
         self.data.remove_connection(connection);
         self.child.remove_connection(connection);
@@ -169,7 +170,8 @@ impl Watches {
         self.data.paths.is_empty() && self.child.paths.is_empty()
     }
 
-    /// All watches of both managers, each (path, connection) of a manager once.
+    /// The number of watches in both managers, counting each (path, connection) pair once per
+    /// manager.
     #[must_use]
     pub fn count(&self) -> usize {
         self.data.watches + self.child.watches
@@ -289,7 +291,7 @@ impl Manager {
 }
 
 impl Watchers {
-    /// Adds modes; returns those that were there.
+    /// Adds modes, and returns the previous modes.
     fn add(&mut self, connection: ConnectionId, mode: Modes) -> Modes {
         let before = self.modes(connection);
         self.set(connection, before.with(mode));
@@ -305,7 +307,7 @@ impl Watchers {
     }
 
     /// Adds all connections to `hit` and removes their one-shot modes. Returns the connections that
-    /// have no others.
+    /// have no modes left.
     fn fire(&mut self, hit: &mut Vec<ConnectionId>) -> Vec<ConnectionId> {
         let mut gone = Vec::new();
         let mut stays = |connection: ConnectionId, modes: &mut Modes| {
@@ -354,16 +356,16 @@ impl Watchers {
     }
 }
 
-/// Counts the connections that one manager has given, `hit[from..]`, and keeps each connection in
-/// `hit` only once: a watch of an ancestor can name it again, and so can the second manager.
-/// Returns how many are left.
+/// Records how many connections one manager has added (`hit[from..]`), and deduplicates `hit`: a
+/// watch on an ancestor or the second manager can add a connection again. Returns the new length of
+/// `hit`.
 fn settle(hit: &mut Vec<ConnectionId>, from: usize, count: &mut Distribution) -> usize {
     let of_second = hit.len() - from;
     if hit.len() > 1 && of_second > 0 {
         hit.sort_unstable();
         hit.dedup();
     }
-    // Only the first manager has recursive watches: the second names nobody twice.
+    // Only the first manager has recursive watches, so the second adds no connection twice.
     let triggered = if from == 0 { hit.len() } else { of_second };
     if triggered > 0 {
         count.record(triggered as u64);

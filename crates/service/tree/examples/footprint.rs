@@ -1,8 +1,8 @@
-//! Prints what a node costs in memory and an operation in time.
+//! Prints the memory used per node and the time per operation.
 //!
-//! `cargo run --release -p tree --example footprint [nodes] [flat|deep]`: that many nodes of 100
-//! bytes (a million by default) with names of 12 characters, under one parent or a thousand. Times
-//! are CPU times. Linux only.
+//! `cargo run --release -p tree --example footprint [nodes] [flat|deep]` creates that many nodes (a
+//! million by default), each with 100 bytes of data and a 12-character name, under one parent or a
+//! thousand. Times are CPU times. Linux only.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "it measures")]
 
 use base::Zxid;
@@ -141,13 +141,13 @@ fn timed(what: &str, times: usize, work: impl FnOnce()) {
     println!("{what:<26}{:>8.0} ns", (cpu_time() - before) / times as f64);
 }
 
-/// Nanoseconds that this thread has run: other work on the machine does not count.
+/// The CPU time of this thread in nanoseconds, which excludes other work on the machine.
 fn cpu_time() -> f64 {
     let text = std::fs::read_to_string("/proc/thread-self/schedstat").unwrap_or_default();
     text.split(' ').next().and_then(|ns| ns.parse().ok()).unwrap_or(0.0)
 }
 
-/// Bytes of this process in memory.
+/// The resident set size of this process in bytes.
 fn resident() -> f64 {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).unwrap_or("0");

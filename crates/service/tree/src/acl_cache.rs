@@ -1,9 +1,9 @@
-//! Access lists, each kept once and counted.
+//! Interned, reference-counted ACLs.
 //!
-//! Nodes refer to a slot. Slot 0 is the open list that was never given (id -1); every list that
-//! a client gave has an id of its own, also the open one: ids only grow, and one id means one list
-//! for as long as the process lives. Equality is by order. Source: ZooKeeper's
-//! `ReferenceCountedACLCache`.
+//! Nodes refer to a slot. Slot 0 is the implicit open ACL (id -1). Every ACL that a client supplied
+//! has its own id, even the open one. Ids only increase, and an id denotes the same ACL for the
+//! lifetime of the process. ACLs are equal only if their entries are in the same order.
+//! Source: ZooKeeper's `ReferenceCountedACLCache`.
 
 use crate::index;
 use hashbrown::HashTable;
@@ -11,25 +11,26 @@ use jute::{Encode, Writer};
 use std::sync::Arc;
 use wire::{Acl, Acls, OPEN_ACL_ID};
 
-/// The slot of the open list that is not stored.
+/// The slot of the implicit open ACL, which is not stored.
 pub(crate) const OPEN: u32 = 0;
 
 struct Entry {
     id: i64,
-    /// How many nodes refer to it.
+    /// The number of nodes that refer to this ACL.
     references: u64,
     list: Arc<[Acl]>,
-    /// The encoded list: what it is found by.
+    /// The encoded ACL, used as the lookup key.
     key: Box<[u8]>,
 }
 
-/// All access lists in use, each once.
+/// All ACLs in use, each stored once.
 pub(crate) struct AclCache {
     slots: Vec<Option<Entry>>,
     spare: Vec<u32>,
     by_key: HashTable<u32>,
     last_id: i64,
-    /// The slot of the open list, if a client gave it. Nearly every node refers to this one.
+    /// The slot of the open ACL, if a client supplied it explicitly. Nearly every node refers to
+    /// this slot.
     given_open: u32,
     scratch: Vec<u8>,
 }
@@ -46,7 +47,7 @@ impl AclCache {
         }
     }
 
-    /// Adds a reference to this list, which is stored if it is new. Returns its slot.
+    /// Adds a reference to this ACL, storing it if it is new. Returns its slot.
     pub(crate) fn intern(&mut self, acls: &Acls<'_>) -> u32 {
         if self.given_open != OPEN && *acls == Acls::OPEN {
             self.add_reference(self.given_open);
@@ -54,7 +55,7 @@ impl AclCache {
         }
         self.scratch.clear();
         acls.encode(&mut self.scratch);
-        // As it came is how it is kept, unless it holds nulls or bytes that are not UTF-8.
+        // The received encoding equals the stored key, unless it has nulls or invalid UTF-8.
         let slot = match self.find_scratch() {
             Some(slot) => slot,
             None => self.place(acls.to_vec()),
@@ -63,14 +64,14 @@ impl AclCache {
         slot
     }
 
-    /// As `intern`, for a list that is read already.
+    /// Like `intern`, for an ACL that is already decoded.
     pub(crate) fn intern_list(&mut self, list: Vec<Acl>) -> u32 {
         let slot = self.place(list);
         self.add_reference(slot);
         slot
     }
 
-    /// Stores a list of a snapshot without a reference to it; returns its slot.
+    /// Stores an ACL from a snapshot without adding a reference. Returns its slot.
     pub(crate) fn restore(&mut self, id: i64, list: Vec<Acl>) -> u32 {
         let last_id = self.last_id.max(id);
         self.last_id = id.wrapping_sub(1);
@@ -79,14 +80,14 @@ impl AclCache {
         slot
     }
 
-    /// Adds a reference to the list in `slot`.
+    /// Adds a reference to the ACL in `slot`.
     pub(crate) fn add_reference(&mut self, slot: u32) {
         if let Some(entry) = &mut self.slots[slot as usize] {
             entry.references += 1;
         }
     }
 
-    /// Removes a reference. A list without references is dropped.
+    /// Removes a reference. An ACL without references is dropped.
     pub(crate) fn release(&mut self, slot: u32) {
         let Some(entry) = &mut self.slots[slot as usize] else { return };
         entry.references = entry.references.saturating_sub(1);
@@ -95,7 +96,7 @@ impl AclCache {
         }
     }
 
-    /// Drops every list without references.
+    /// Drops every ACL without references.
     pub(crate) fn purge(&mut self) {
         for slot in 0..self.slots.len() {
             if self.slots[slot].as_ref().is_some_and(|entry| entry.references == 0) {
@@ -104,27 +105,27 @@ impl AclCache {
         }
     }
 
-    /// The list in `slot`; `None` is the open one.
+    /// The ACL in `slot`; `None` is the implicit open ACL.
     pub(crate) fn list(&self, slot: u32) -> Option<&[Acl]> {
         self.slots[slot as usize].as_ref().map(|entry| &entry.list[..])
     }
 
-    /// Whether the list in `slot` is the open one, given or not.
+    /// Whether `slot` holds the open ACL, implicit or explicit.
     pub(crate) fn is_open(&self, slot: u32) -> bool {
         slot == OPEN || slot == self.given_open
     }
 
-    /// The id of what stands in `slot`.
+    /// The id of the ACL in `slot`.
     pub(crate) fn id(&self, slot: u32) -> i64 {
         self.slots[slot as usize].as_ref().map_or(OPEN_ACL_ID, |entry| entry.id)
     }
 
-    /// All lists with their ids; clones no list.
+    /// All ACLs with their ids. The ACLs are shared, not cloned.
     pub(crate) fn all(&self) -> Vec<(i64, Arc<[Acl]>)> {
         self.slots.iter().flatten().map(|entry| (entry.id, Arc::clone(&entry.list))).collect()
     }
 
-    /// How many lists there are.
+    /// The number of stored ACLs.
     pub(crate) fn len(&self) -> usize {
         self.by_key.len()
     }
@@ -136,7 +137,7 @@ impl AclCache {
         found.copied()
     }
 
-    /// The slot of `list`, a new one with the next id if there is none.
+    /// The slot of `list`. If it is not stored yet, stores it under the next id.
     fn place(&mut self, list: Vec<Acl>) -> u32 {
         self.scratch.clear();
         Writer::new(&mut self.scratch).vector(&list);

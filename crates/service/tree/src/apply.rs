@@ -1,8 +1,9 @@
-//! Applying transactions: the only thing that changes a tree, live or at replay.
+//! Applies transactions. This is the only way in which a tree changes, both in live operation and
+//! during replay.
 //!
-//! Nothing is validated here, since a transaction is final: replicas do as it says. What cannot be
-//! done is skipped with an error code, as the replay of a log onto a fuzzy snapshot needs it: a
-//! transaction may meet a tree that shows its effect already, or that of a later one.
+//! Nothing is validated here, because a transaction is final and replicas must apply it as it is.
+//! An impossible operation is skipped with an error code. Replaying a log onto a fuzzy snapshot
+//! requires this: the tree may already show the effect of the transaction, or of a later one.
 //! Source: ZooKeeper's `DataTree.processTxn`.
 
 use crate::change::{Applied, Change, DigestMismatch, OpResult, Results};
@@ -19,15 +20,15 @@ use wire::{
 
 /// The node that holds the configuration of the ensemble.
 pub const CONFIG_PATH: &str = "/zookeeper/config";
-/// The version of what a server itself puts there.
+/// The version of the configuration node when a server writes it locally.
 const CONFIG_LOCAL_VERSION: i32 = -1;
 
 impl Tree {
     /// Applies one committed transaction. Calls `on_change` for each change that watchers may be
     /// notified of, in order.
     ///
-    /// Transactions come in the order of their zxids, each once, or once more at the replay onto
-    /// a fuzzy snapshot.
+    /// Transactions must be applied in zxid order, each once. A replay onto a fuzzy snapshot may
+    /// apply a transaction a second time.
     pub fn apply(
         &mut self,
         record: &TxnRecord<'_>,
@@ -36,9 +37,9 @@ impl Tree {
         self.apply_foreseen(record, std::iter::empty(), on_change)
     }
 
-    /// As [`Tree::apply`], for a caller that has prepared the transaction against this tree.
-    /// `foreseen` are the nodes that it changes, one by one; for a create or a delete the parent
-    /// and then the node.
+    /// Like [`Tree::apply`], for a caller that has prepared the transaction against this tree.
+    /// `foreseen` yields the nodes that the transaction changes, in order; for a create or a
+    /// delete, the parent and then the node.
     pub fn apply_foreseen(
         &mut self,
         record: &TxnRecord<'_>,
@@ -70,15 +71,16 @@ impl Tree {
         Applied { results, digest_mismatch }
     }
 
-    /// A new epoch begins at this zxid, which no transaction has. Replies to reads name it from now
-    /// on.
+    /// Begins a new epoch at this zxid, which belongs to no transaction. Replies to reads carry it
+    /// from now on.
     pub fn begin_epoch(&mut self, at: Zxid) {
         self.last_zxid = self.last_zxid.max(at);
     }
 
-    /// What a snapshot says of itself: the tree is fuzzy until `zxid` is applied and has this
-    /// digest then. Transactions' digests are not compared before. If the tree is there already,
-    /// the digest is compared at once; if it is past that, nothing is to be learned.
+    /// Sets the digest recorded in a snapshot: the tree is fuzzy until `zxid` is applied, and must
+    /// then have this digest. Transaction digests are not compared before that. If the tree is
+    /// already at `zxid`, the digest is compared immediately; if the tree is past it, the digest is
+    /// ignored.
     pub fn expect_digest(&mut self, zxid: Zxid, digest: u64) -> Option<DigestMismatch> {
         if zxid <= Zxid::ZERO || zxid < self.last_zxid {
             return None;
@@ -91,20 +93,20 @@ impl Tree {
         Some(DigestMismatch { expected, actual: self.digests.total() })
     }
 
-    /// The tree may hold some changes of transactions behind its last one, and it is not known of
-    /// how many. So digests are compared only from the first one on that agrees.
+    /// Marks the tree as fuzzy: it may contain changes from an unknown number of transactions after
+    /// its last one. Digests are compared only from the first one that matches.
     pub fn expect_fuzzy(&mut self) {
         self.digests.expected = Some(Expected::RECEIVED);
     }
 
-    /// The tree has caught up with all that its snapshot may have held, so the next digest must
-    /// agree. A tree that really differs would otherwise pass as fuzzy.
+    /// Declares that the tree has caught up with everything its snapshot may have contained, so the
+    /// next digest must match. A tree that has really diverged would otherwise be treated as fuzzy.
     pub fn expect_exact(&mut self) {
         self.digests.expected.take_if(|expected| matches!(expected, Expected::Within(_)));
     }
 
-    /// Whether the tree is not fuzzy, and differs from the digest in its last transaction.
-    /// A wrong digest in a snapshot does not count: ZooKeeper writes such during a multi.
+    /// Whether the tree is not fuzzy and differs from the digest in its last transaction. A wrong
+    /// digest in a snapshot does not count, because ZooKeeper writes wrong ones during a multi.
     #[must_use]
     #[inline]
     pub fn is_disputed(&self) -> bool {
@@ -117,12 +119,14 @@ impl Tree {
         self.digests.logged(zxid)
     }
 
-    /// Makes [`Tree::digest_mismatches`] show a difference that was found outside of [`Tree::apply`].
+    /// Makes [`Tree::digest_mismatches`] show a mismatch that was detected outside of
+    /// [`Tree::apply`].
     pub fn count_divergence(&mut self) {
         self.digests.mismatches = self.digests.mismatches.max(1);
     }
 
-    /// Deletes the ephemeral nodes of a session that a replay left without an owner.
+    /// Removes a session and deletes its ephemeral nodes, such as those that a replay left without
+    /// an owner.
     pub fn kill_session(
         &mut self,
         session: SessionId,
@@ -135,18 +139,18 @@ impl Tree {
             if let Some(node) = self.nodes.find(&path) {
                 self.keep_unnamed(node);
             }
-            self.delete(&path, zxid.0, None, on_change).ok(); // it is there: the index says so
+            self.delete(&path, zxid.0, None, on_change).ok(); // the index guarantees it exists
         }
     }
 
-    /// Puts a server's configuration into `/zookeeper/config`, on this server alone, as it does
-    /// when it starts. The node is made if an old snapshot had none.
+    /// Writes a server's configuration to `/zookeeper/config` on this server only, as at startup.
+    /// Creates the node if an old snapshot lacks it.
     pub fn init_config(&mut self, data: &[u8], zxid: Zxid, now: WallTime) {
         if self.nodes.find(CONFIG_PATH).is_none() && self.nodes.find("/zookeeper").is_some() {
             self.insert_config_node();
         }
         let header = TxnHeader { client_id: 0, cxid: 0, zxid: zxid.0, time: now.0, op: 0 };
-        // Without /zookeeper there is no such node, and nobody reads it.
+        // Without /zookeeper the node does not exist, and no client reads it.
         let (data, version) = (Some(data), CONFIG_LOCAL_VERSION);
         self.set_data(&header, CONFIG_PATH, (data, version), None, &mut |_| {}).ok();
     }
@@ -172,7 +176,7 @@ impl Tree {
         results
     }
 
-    /// One operation of a multi that has not failed.
+    /// Applies one operation of a successful multi.
     fn part(
         &mut self,
         header: &TxnHeader,
@@ -208,7 +212,8 @@ impl Tree {
                 let foreseen = (foreseen.next(), foreseen.next());
                 let created = self.create(header, create, foreseen, on_change);
                 let wants_stat = op != OpCode::Create;
-                // A quota's usage is rewritten as soon as its node is there; the answer is not.
+                // Creating a quota's usage node rewrites its data; the reply keeps the original
+                // length.
                 let data_length = data_size(create.data) as i32;
                 let stat = |node| wants_stat.then(|| self.stat_of_length(node, data_length));
                 result(op, created.map(stat))
@@ -235,7 +240,7 @@ impl Tree {
                 result(op, Ok(None))
             }
             Txn::Error(err) => OpResult { op: op.number(), err: *err, stat: None },
-            // The parts of a multi come one by one; checks were done by the primary.
+            // A multi's parts are applied one by one, and the primary has evaluated the checks.
             Txn::Check { .. } | Txn::Multi(_) => result(op, Ok(None)),
         }
     }
@@ -277,7 +282,7 @@ impl Tree {
         Ok(node)
     }
 
-    /// Raises a parent's cversion, and pzxid with it; neither ever goes back.
+    /// Raises a parent's cversion, and its pzxid with it. Neither ever decreases.
     fn raise(
         &mut self,
         parent: u32,
@@ -309,7 +314,7 @@ impl Tree {
         }
         let (parent_path, name) = wire::parent_and_name(path).ok_or(ErrorCode::NoNode)?;
         let parent = self.parent_foreseen(parent_path, foreseen).ok_or(ErrorCode::NoNode)?;
-        // Before anything else: the node may have gone while the snapshot was taken.
+        // Update the parent first: the node may have been deleted while the snapshot was taken.
         if zxid > self.nodes.stat(parent).pzxid {
             self.keep_past(parent);
             self.ensure_family(parent, parent_path);
@@ -328,15 +333,15 @@ impl Tree {
         Ok(())
     }
 
-    /// Removes all nodes below one that is to be deleted. Only a replay can meet such: they come
-    /// from transactions later than the delete, and will be created again.
+    /// Removes all descendants of a node that is being deleted. This happens only during replay:
+    /// they were created by transactions after the delete, and will be created again.
     fn remove_below(&mut self, top: u32) {
         while let Some(child) = self.nodes.first_child(top) {
             let mut leaf = child;
             while let Some(child) = self.nodes.first_child(leaf) {
                 leaf = child;
             }
-            // From the leaf up as far as there are no siblings to do first.
+            // Go up from the leaf until a node still has other children.
             let mut path = self.path(NodeIndex(leaf));
             while leaf != top && self.nodes.first_child(leaf).is_none() {
                 let parent = self.nodes.record(leaf).parent;
@@ -348,8 +353,8 @@ impl Tree {
         }
     }
 
-    /// Takes a leaf out of all that knows of it; its reference to the list in the slot answered
-    /// is the caller's to release.
+    /// Removes a leaf from the tree and all indexes. Returns its ACL slot, whose reference the
+    /// caller must release.
     fn remove(&mut self, node: u32, path: &str) -> u32 {
         self.keep_past(node);
         let acl = self.nodes.record(node).acl;
@@ -414,7 +419,7 @@ impl Tree {
         on_change: &mut impl FnMut(Change<'_>),
     ) {
         for path in paths.iter().flat_map(|paths| paths.iter()) {
-            // One that is gone is what a replay may meet.
+            // During replay the node may already be deleted.
             self.delete(&path, header.zxid, None, on_change).ok();
         }
         self.kill_session(SessionId(header.client_id), Zxid(header.zxid), on_change);
@@ -426,7 +431,7 @@ impl Tree {
         self.acls.release(old);
     }
 
-    /// Replaces a node's data; answers with how many bytes more there are.
+    /// Replaces a node's data, and returns the change in size in bytes.
     #[inline]
     pub(crate) fn replace_data(&mut self, node: u32, data: Option<&[u8]>) -> i64 {
         self.keep_past(node);
@@ -456,7 +461,8 @@ fn result(op: OpCode, outcome: Result<Option<wire::Stat>, ErrorCode>) -> OpResul
     }
 }
 
-/// Nothing took effect: 0 before the operation that failed, its code, -2 after it.
+/// The results of a failed multi: 0 before the operation that failed, its error code, and -2 after
+/// it.
 fn failed_multi(multi: &MultiTxn<'_>) -> Vec<OpResult> {
     let mut others = ErrorCode::Ok.number();
     let parts = multi.iter().map(|(_, txn)| {

@@ -1,9 +1,10 @@
-//! Names and data: byte strings in a chunked arena of size classes, long ones on their own.
+//! Storage for names and data: short byte strings in a chunked arena with size classes, long ones
+//! in separate allocations.
 //!
-//! A blob is `name length and owner flag ‖ owner, if any ‖ name ‖ data length + 1 ‖ data`, lengths
-//! as LEB128 (a data length of 0 is null). The name comes first and never changes, so that new
-//! data of the same class is written in place. Classes are 1/16 of an octave apart: at most 7%
-//! of a slot of more than 128 bytes is unused. An empty chunk goes back to the allocator.
+//! A blob is `name length and owner flag ‖ owner, if any ‖ name ‖ data length + 1 ‖ data`, with
+//! lengths as LEB128 (a stored data length of 0 means null). The name is first and never changes,
+//! so new data of the same class is written in place. There are 16 classes per power of two, so at
+//! most 7% of a slot larger than 128 bytes is unused. An empty chunk is returned to the allocator.
 
 use crate::slab::NONE;
 
@@ -12,7 +13,7 @@ const CHUNK_SIZE: usize = 64 * 1024;
 /// Longer blobs have an allocation of their own.
 const SMALL_MAX: usize = 4096;
 const SLOT_BITS: u32 = 12;
-/// Marks the places of long blobs; so up to 2^19 chunks (32 GiB) of short ones.
+/// The flag in the handle of a long blob. It leaves room for 2^19 chunks (32 GiB) of short blobs.
 const LARGE: u32 = 1 << 31;
 const NO_SLOT: u16 = u16::MAX;
 const CLASSES: usize = 95;
@@ -24,9 +25,9 @@ struct Chunk {
     used: u16,
     /// First slot that was never used.
     fresh: u16,
-    /// First of the freed slots; each holds the next in its first two bytes.
+    /// Head of the free list. Each freed slot stores the next in its first two bytes.
     free: u16,
-    /// Neighbours among the chunks of the class that have room.
+    /// Links in the list of this class's chunks that have free slots.
     prev: u32,
     next: u32,
 }
@@ -44,9 +45,9 @@ pub(crate) struct Blob<'a> {
 /// The arena.
 pub(crate) struct Blobs {
     chunks: Vec<Chunk>,
-    /// Numbers of chunks whose memory was given back.
+    /// Numbers of the chunks whose memory was freed.
     spare: Vec<u32>,
-    /// First chunk with room, by class.
+    /// The first chunk with free slots, by class.
     roomy: [u32; CLASSES],
     large: Vec<Box<[u8]>>,
     large_spare: Vec<u32>,
@@ -63,7 +64,7 @@ impl Blobs {
         }
     }
 
-    /// Stores a blob; returns where it is.
+    /// Stores a blob, and returns its handle.
     pub(crate) fn insert(&mut self, name: &[u8], owner: i64, data: Option<&[u8]>) -> u32 {
         let size = head_size(name, owner) + tail_size(data);
         if size > SMALL_MAX {
@@ -79,7 +80,7 @@ impl Blobs {
         place
     }
 
-    /// The name of what stands at `place`.
+    /// The name of the blob at `place`.
     #[inline]
     pub(crate) fn name(&self, place: u32) -> &[u8] {
         let bytes = self.slot(place);
@@ -88,7 +89,7 @@ impl Blobs {
         &bytes[at..at + (flagged >> 1)]
     }
 
-    /// The stored owner of what stands at `place`; 0 for plain nodes.
+    /// The stored owner of the blob at `place`; 0 for plain nodes.
     #[inline]
     pub(crate) fn owner(&self, place: u32) -> i64 {
         let bytes = self.slot(place);
@@ -99,7 +100,7 @@ impl Blobs {
         i64::from_le_bytes(bytes[at..at + 8].try_into().expect("8 bytes"))
     }
 
-    /// What stands at `place`.
+    /// The blob at `place`.
     #[inline]
     pub(crate) fn get(&self, place: u32) -> Blob<'_> {
         let bytes = self.slot(place);
@@ -117,8 +118,8 @@ impl Blobs {
         Blob { name, owner, data }
     }
 
-    /// Replaces the data of a blob. Returns where the blob is from now on, and how many bytes of
-    /// data it had.
+    /// Replaces the data of a blob. Returns its new handle and the previous size of its data in
+    /// bytes.
     pub(crate) fn set_data(&mut self, place: u32, data: Option<&[u8]>) -> (u32, usize) {
         let bytes = self.slot(place);
         let head = written_head_size(bytes);
@@ -131,7 +132,7 @@ impl Blobs {
         (self.move_to_fit(place, head, size, data), old)
     }
 
-    /// Gives a blob, of which `head` bytes stay, a place for `size` bytes.
+    /// Moves a blob to storage for `size` bytes, keeping its first `head` bytes.
     fn move_to_fit(&mut self, place: u32, head: usize, size: usize, data: Option<&[u8]>) -> u32 {
         let mut head_bytes = Vec::with_capacity(head);
         head_bytes.extend_from_slice(&self.slot(place)[..head]);
@@ -167,7 +168,7 @@ impl Blobs {
             self.link(number);
         }
         let chunk = &self.chunks[number as usize];
-        // The last chunk with room stays, or a node that comes and goes would allocate each time.
+        // Keep the last chunk with free slots, or each create after a delete would allocate.
         if chunk.used == 0 && (chunk.prev != NONE || chunk.next != NONE) {
             self.unlink(number);
             self.chunks[number as usize].bytes = Box::default();
@@ -248,7 +249,7 @@ impl Blobs {
         self.link(number);
     }
 
-    /// Puts a chunk first among those of its class that have room.
+    /// Inserts a chunk at the front of its class's list of chunks with free slots.
     fn link(&mut self, number: u32) {
         let class = usize::from(self.chunks[number as usize].class);
         let next = std::mem::replace(&mut self.roomy[class], number);
@@ -273,7 +274,7 @@ impl Blobs {
     }
 }
 
-/// 16, 24, .. 128, and then 16 classes to the octave up to 4096.
+/// The slot size of a class: 16, 24, .. 128, and then 16 classes per power of two up to 4096.
 #[inline]
 const fn size_of_class(class: u8) -> usize {
     let class = class as usize;

@@ -1,4 +1,4 @@
-//! The outcome of a transaction: results for the client that asked, and changes for watchers.
+//! The outcome of a transaction: results for the requesting client, and changes for watchers.
 
 use wire::{Acl, EventType, Stat};
 
@@ -9,29 +9,29 @@ pub struct Change<'a> {
     pub event: EventType,
     /// The path of the node; "/" for the root.
     pub path: &'a str,
-    /// The access list by which watchers may be notified: that of the node at the time, for a
-    /// deleted node the one that it had. `None` is the open list.
+    /// The ACL that decides which watchers may be notified: the node's ACL at the time of the
+    /// change, or its last ACL if it was deleted. `None` is the open ACL.
     pub acl: Option<&'a [Acl]>,
 }
 
 /// The outcome of one operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OpResult {
-    /// Its number; -1 for an error's transaction, and for every part of a multi that failed.
+    /// The opcode; -1 for an error transaction, and for every part of a failed multi.
     pub op: i32,
-    /// 0, or the number of an error code.
+    /// The error code; 0 for success.
     pub err: i32,
-    /// The node's stat right afterwards, for the operations whose replies carry one: create2 and
-    /// its kin, setData, setACL.
+    /// The node's stat immediately afterwards, for the operations whose replies carry one: create2,
+    /// createContainer, createTTL, setData and setACL.
     pub stat: Option<Stat>,
 }
 
 /// The outcome of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Results {
-    /// Of a single operation.
+    /// The result of a single operation.
     One(OpResult),
-    /// Of each operation of a multi.
+    /// The result of each operation of a multi.
     Multi(Vec<OpResult>),
 }
 
@@ -43,7 +43,7 @@ impl Results {
         self.ops().iter().map(|result| result.err).find(|err| *err != 0).unwrap_or(0)
     }
 
-    /// The results as a slice: one of a single operation.
+    /// The results as a slice, of length one for a single operation.
     #[must_use]
     pub fn ops(&self) -> &[OpResult] {
         match self {
@@ -53,11 +53,11 @@ impl Results {
     }
 }
 
-/// The digest of the tree is not the one that the proposer, or a snapshot, has named. So this
-/// replica differs from others.
+/// The tree's digest differs from the one that the proposer or a snapshot recorded, so this replica
+/// has diverged from the others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DigestMismatch {
-    /// The digest that was named.
+    /// The recorded digest.
     pub expected: u64,
     /// The digest of this tree.
     pub actual: u64,
@@ -66,8 +66,8 @@ pub struct DigestMismatch {
 /// The outcome of applying a transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Applied {
-    /// The results, from which the reply is made.
+    /// The results, from which the reply is built.
     pub results: Results,
-    /// Set if this replica differs from the proposer. It goes on all the same.
+    /// Set if this replica differs from the proposer. The transaction is applied regardless.
     pub digest_mismatch: Option<DigestMismatch>,
 }

@@ -1,8 +1,9 @@
-//! The digest of the tree: a sum over its nodes, kept up by difference.
+//! The tree digest: the sum of the node digests, maintained incrementally.
 //!
-//! A node's digest is CRC-32 over its path, its data and 60 bytes of stat; it is cached, so that a
-//! change subtracts the old one without computing it. The subtree of `/zookeeper`, but not that
-//! node itself, counts nothing, since quotas are kept up there outside of transactions.
+//! A node's digest is the CRC-32 of its path, its data and 60 bytes of stat. It is cached, so a
+//! change can subtract the old digest without recomputing it. The descendants of `/zookeeper`, but
+//! not that node itself, are excluded, because quota usage is updated there outside of
+//! transactions.
 //! Source: ZooKeeper's `DigestCalculator`.
 
 use crate::reverse;
@@ -14,19 +15,19 @@ use wire::{StatPersisted, TxnDigest};
 
 /// A digest is kept at every zxid that is divisible by this.
 const LOG_INTERVAL: i64 = 128;
-/// The most digests that are kept.
+/// The maximum number of digests that are kept.
 const LOG_LENGTH_MAX: usize = 1024;
-/// After so many transactions a tree that was received must agree with the digests: no server
-/// applies more while it sends its tree. If it does not agree by then, it is wrong.
+/// A tree received by state transfer must match the digests within this many transactions, because
+/// no server applies more while it sends its tree. If it does not match by then, it is wrong.
 const FUZZY_TXNS_MAX: u32 = 1_000_000;
-/// Bytes of a stat, as it goes into the digest.
+/// The size in bytes of a stat as digest input.
 const STAT_SIZE: usize = 60;
-/// A larger node is not copied for its digest.
+/// A larger node is not copied into one buffer to compute its digest.
 const GATHERED_MAX: usize = 256;
-/// Paths that start so are not counted.
+/// Paths with this prefix are excluded from the digest.
 const EXCLUDED: &str = "/zookeeper/";
 
-/// The digest of a node; "" and "/" are both the root. 0 for what does not count.
+/// The digest of a node; "" and "/" are both the root. 0 for an excluded node.
 #[must_use]
 pub fn digest_of(path: &str, data: Option<&[u8]>, stat: &StatPersisted) -> u32 {
     if !counts(path) {
@@ -37,7 +38,7 @@ pub fn digest_of(path: &str, data: Option<&[u8]>, stat: &StatPersisted) -> u32 {
     if size > GATHERED_MAX {
         return DigestPrefix::of_counted(path, data).with_stat(stat);
     }
-    // In one piece: each piece has a beginning and an end that cost as much as itself.
+    // Hash in one piece: the setup and finalization of each piece cost as much as hashing it.
     let mut bytes = [0; GATHERED_MAX];
     bytes[..path.len()].copy_from_slice(path);
     bytes[path.len()..stat_at].copy_from_slice(data);
@@ -48,7 +49,7 @@ pub fn digest_of(path: &str, data: Option<&[u8]>, stat: &StatPersisted) -> u32 {
 /// The digest of a node's path and data, to be completed by its stat.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DigestPrefix {
-    /// CRC-32 so far; `None` for what does not count.
+    /// The CRC-32 so far; `None` for an excluded node.
     crc: Option<u32>,
 }
 
@@ -69,8 +70,8 @@ impl DigestPrefix {
         DigestPrefix { crc: Some(hasher.finalize()) }
     }
 
-    /// The same, computed back from the whole digest of a node with this stat. It is the cheaper
-    /// way if the result is seldom needed.
+    /// Recovers the prefix from the full digest of a node with this stat. This is cheaper than
+    /// storing the prefix if it is seldom needed.
     #[must_use]
     pub fn behind(path: &str, digest: u32, stat: &StatPersisted) -> DigestPrefix {
         DigestPrefix { crc: counts(path).then(|| reverse::crc32(digest, &stat_bytes(stat))) }
@@ -85,12 +86,12 @@ impl DigestPrefix {
         hasher.finalize()
     }
 
-    /// A prefix that was kept as its CRC. Only for nodes that count.
+    /// A prefix from its stored CRC. Only for nodes that are not excluded.
     pub(crate) const fn from_crc(crc: u32) -> DigestPrefix {
         DigestPrefix { crc: Some(crc) }
     }
 
-    /// What [`DigestPrefix::from_crc`] takes; 0 for what does not count.
+    /// The value that [`DigestPrefix::from_crc`] takes; 0 for an excluded node.
     pub(crate) fn crc(self) -> u32 {
         self.crc.unwrap_or_default()
     }
@@ -110,33 +111,34 @@ fn stat_bytes(stat: &StatPersisted) -> [u8; STAT_SIZE] {
     bytes
 }
 
-/// The root has one name here.
+/// Normalizes the root, `/`, to the empty path.
 fn canonical(path: &str) -> &str {
     if path == "/" { "" } else { path }
 }
 
-/// Whether a node at `path` counts.
+/// Whether the node at `path` is included in the digest.
 pub(crate) fn counts(path: &str) -> bool {
     !path.starts_with(EXCLUDED)
 }
 
-/// When a fuzzy tree will be what a transaction's digest says.
+/// When a fuzzy tree will match the transaction digests.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Expected {
     /// At that zxid, with that digest.
     At(Zxid, u64),
-    /// Nobody knows: at the first digest that agrees, or after so many transactions.
+    /// Unknown: at the first digest that matches, or after at most this many transactions.
     Within(u32),
 }
 
 impl Expected {
-    /// A tree that was received: its sender applied a few transactions while it sent it.
+    /// For a tree received by state transfer, whose sender applied some transactions while sending
+    /// it.
     pub(crate) const RECEIVED: Expected = Expected::Within(FUZZY_TXNS_MAX);
 }
 
-/// The sum, its parts, and what others say it should be.
+/// The tree digest, the node digests, and the state for comparing with other servers' digests.
 pub(crate) struct Digests {
-    /// Whether anything is computed.
+    /// Whether digests are computed.
     pub(crate) enabled: bool,
     total: u64,
     nodes: Column,
@@ -146,7 +148,7 @@ pub(crate) struct Digests {
     /// How long the tree is fuzzy, if it is.
     pub(crate) expected: Option<Expected>,
     pub(crate) mismatches: u64,
-    /// Whether the last transaction named another digest than the tree had after it.
+    /// Whether the digest in the last transaction differed from the tree's digest after it.
     pub(crate) is_disputed: bool,
 }
 
@@ -186,14 +188,14 @@ impl Digests {
         self.log.iter().copied()
     }
 
-    /// The digest after this transaction, if it is one of those that are kept.
+    /// The digest after this transaction, if it is in the digest log.
     pub(crate) fn logged(&self, zxid: Zxid) -> Option<u64> {
         let index = self.log.binary_search_by_key(&zxid, |(at, _)| *at).ok()?;
         Some(self.log[index].1)
     }
 
-    /// Notes that the transaction at `zxid` is applied. Answers with what the tree's digest should
-    /// be, if it is known and is something else.
+    /// Records that the transaction at `zxid` is applied. Returns the expected digest if it is
+    /// known and differs from the tree's.
     pub(crate) fn applied(&mut self, zxid: Zxid, claimed: Option<TxnDigest>) -> Option<u64> {
         if !self.enabled {
             return None;
@@ -204,7 +206,7 @@ impl Digests {
             None => {}
             Some(Expected::At(until, _)) if zxid < *until => return None,
             Some(Expected::At(until, digest)) => {
-                // If it was passed, the log has no such transaction: nothing is known of there.
+                // If `until` was skipped, the log has no such transaction and nothing is compared.
                 if zxid == *until {
                     claimed = Some(TxnDigest { version: TxnDigest::VERSION, tree: *digest });
                 }

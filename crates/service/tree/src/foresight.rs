@@ -1,30 +1,31 @@
-//! What the primary knows of a change before it is applied, so that nothing is computed twice.
+//! Hints from the prepare step, so that applying a change does not repeat its work.
 //!
-//! To prepare a transaction, the primary has found its nodes in this tree and computed their
-//! digests. Both only save work: without them the tree does the same. Builds with debug assertions,
-//! those of the simulator among them, compute everything all the same and compare.
+//! To prepare a transaction, the primary has already looked up its nodes in this tree and computed
+//! their digests. Both are only optimizations: the result is the same without them. Builds with
+//! debug assertions, including the simulator's, still compute everything and compare.
 
 use crate::tree::{NodeIndex, Tree};
 
-/// Where a node was found. It says nothing any more once any node has been removed.
+/// The location of a node that was looked up. It becomes invalid once any node is removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NodeHint {
     node: NodeIndex,
-    /// How many nodes had been removed, wrapping: hints are kept for one batch or two.
+    /// The tree's removal count when the hint was made. It may wrap, since hints live for only one
+    /// or two batches.
     removals: u32,
 }
 
-/// One node that a transaction changes, as it will be.
+/// The future state of one node that a transaction changes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Foreseen {
-    /// Where it is; `None` if it does not exist yet, or that is not known.
+    /// The node's location; `None` if it does not exist yet or the location is unknown.
     pub hint: Option<NodeHint>,
-    /// Its part of the tree's digest after the change; 0 for a node that goes or does not count.
+    /// The node's digest after the change; 0 for a deleted or excluded node.
     pub digest: u32,
 }
 
-/// The parent that was found last: its other children need no walk from the root. It is to be
-/// forgotten before hints are.
+/// A cache of the last parent that was looked up, so that its other children need no walk from the
+/// root. It must be discarded sooner than hints are.
 #[derive(Debug, Default)]
 pub struct Neighbourhood {
     path: String,
@@ -38,7 +39,8 @@ impl Neighbourhood {
 }
 
 impl Tree {
-    /// As [`Tree::find`], by way of the parent if it is the one of the last call.
+    /// Like [`Tree::find`], but starts from the cached parent if it is the same as in the last
+    /// call.
     pub fn find_near(&self, path: &str, near: &mut Neighbourhood) -> Option<NodeIndex> {
         let (parent_path, name) = match wire::parent_and_name(path) {
             Some((parent, name)) if !parent.is_empty() => (parent, name),
@@ -47,9 +49,9 @@ impl Tree {
         self.child(self.parent_near(parent_path, near)?, name)
     }
 
-    /// Swaps what this tree and another place know of the parent that was found last. So who prepares
-    /// and applies one transaction after the other finds it once. It has to be back before the tree
-    /// changes.
+    /// Swaps this tree's cached parent with the caller's. A caller that prepares and applies one
+    /// transaction at a time then looks the parent up only once. The cache must be swapped back
+    /// before the tree changes.
     pub fn swap_near(&mut self, near: &mut Neighbourhood) {
         std::mem::swap(&mut self.near, near);
     }
@@ -67,19 +69,19 @@ impl Tree {
         Some(parent)
     }
 
-    /// Where a node is, for as long as none is removed.
+    /// A hint for the node, valid until any node is removed.
     #[must_use]
     pub fn hint(&self, node: NodeIndex) -> NodeHint {
         NodeHint { node, removals: self.removals }
     }
 
-    /// The node at `path`, by the hint if that still says anything.
+    /// The node at `path`, found through the hint if that is still valid.
     #[inline]
     pub(crate) fn find_foreseen(&mut self, path: &str, foreseen: Option<Foreseen>) -> Option<u32> {
         self.by_hint(path, foreseen).or_else(|| self.with_near(|t, near| t.find_near(path, near)))
     }
 
-    /// The same of the node whose children's paths start with `path` and a slash.
+    /// Like `find_foreseen`, for the node whose children's paths start with `path` and a slash.
     pub(crate) fn parent_foreseen(
         &mut self,
         path: &str,
@@ -95,7 +97,8 @@ impl Tree {
         Some(hint.node.0)
     }
 
-    /// Looks near the last change. Who only applies has nothing else to go by.
+    /// Runs a lookup with the tree's own cached parent, the only shortcut for a member that applies
+    /// without preparing.
     fn with_near(
         &mut self,
         find: impl FnOnce(&Tree, &mut Neighbourhood) -> Option<NodeIndex>,

@@ -1,27 +1,27 @@
-//! From (parent, name) to node: hash tables of eight bytes per node.
+//! The index from (parent, name) to node: hash tables with eight bytes per node.
 //!
-//! The hash picks one of many small tables, so that the growth of one never stalls the writer:
-//! at ten million nodes a table of some 2,400 is hashed again, in well under a millisecond. Half of
-//! the hash stands beside the node, so that growth touches no node, and a look-up hardly ever one
-//! that is not it: each would be a cache miss or two.
+//! The hash selects one of many small tables, so that growing one never stalls the writer: at ten
+//! million nodes, a table of about 2,400 entries is rehashed in well under a millisecond. Half of
+//! the hash is stored in the entry, so growth touches no node record, and a lookup rarely touches a
+//! wrong one. Each such access would cost one or two cache misses.
 
 use hashbrown::HashTable;
 use rustc_hash::FxHasher;
 use std::hash::Hasher;
 
-/// Tables. An empty one takes 32 bytes.
+/// The number of tables. An empty table takes 32 bytes.
 const SHARDS: usize = 4096;
-/// A table is made smaller when fewer than one in that many places are in use.
+/// A table shrinks when less than `1 / SPARSE` of its capacity is in use.
 const SPARSE: usize = 8;
 
 #[derive(Clone, Copy)]
 struct Place {
-    /// The low half of the node's hash; the choice of the table is made by the other.
+    /// The low half of the node's hash. The high half selects the table.
     hash: u32,
     node: u32,
 }
 
-/// The sharded table. What it holds is verified by its caller.
+/// The sharded table. It stores no keys, so the caller verifies each match.
 pub(crate) struct Index {
     shards: Box<[HashTable<Place>]>,
 }
@@ -40,14 +40,14 @@ impl Index {
         found.map(|place| place.node)
     }
 
-    /// Adds a node that is not in it.
+    /// Adds a node that is not in the index yet.
     pub(crate) fn insert(&mut self, hash: u64, node: u32) {
         let place = Place { hash: hash as u32, node };
         let table = &mut self.shards[shard(hash)];
         table.insert_unique(spread(place.hash), place, |place| spread(place.hash));
     }
 
-    /// Takes a node out.
+    /// Removes a node.
     pub(crate) fn remove(&mut self, hash: u64, node: u32) {
         let table = &mut self.shards[shard(hash)];
         if let Ok(entry) = table.find_entry(spread(hash as u32), |place| place.node == node) {
@@ -59,12 +59,12 @@ impl Index {
     }
 }
 
-/// A table uses both ends of a hash.
+/// Copies the half into both halves, because the table uses the high and the low bits of a hash.
 const fn spread(half: u32) -> u64 {
     (half as u64) << 32 | half as u64
 }
 
-/// The hash of a node's place in the tree.
+/// The hash of a node's parent and name.
 #[inline]
 pub(crate) fn hash(parent: u32, name: &[u8]) -> u64 {
     let mut hasher = FxHasher::default();

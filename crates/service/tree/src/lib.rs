@@ -1,13 +1,19 @@
-//! The replicated state of the ZooKeeper service: znodes, sessions, access lists, quotas, digest.
+//! The replicated state of the ZooKeeper service: znodes, sessions, ACLs, quotas and the digest.
 //!
-//! [`Tree::apply`] takes committed transactions, one after the other, and is the same function
-//! for live traffic and for the replay of a log onto a fuzzy snapshot: it validates nothing, it
-//! is idempotent, and no well-formed transaction makes it fail. Reads take `&self`, so that many
-//! readers may share the tree between batches of writes. [`Tree::walk_next`] lists the nodes for
-//! a snapshot while writes go on, and [`TreeBuilder`] takes such a list back.
+//! [`Tree::apply`] applies committed transactions one at a time. The same function serves live
+//! traffic and the replay of a log onto a fuzzy snapshot. Reads take `&self`, so many readers can
+//! share the tree between batches of writes. [`Tree::walk_next`] lists the nodes for a snapshot
+//! while writes continue, and [`TreeBuilder`] rebuilds a tree from such a list.
 //!
-//! A node is a record of one cache line, its name and data in a size-classed arena, and four
-//! bytes in a hash table; what only parents or owned nodes need is kept aside.
+//! A node consists of a record of one cache line, its name and data in an arena with size classes,
+//! and an eight-byte entry in a hash table. State that only parents or owned nodes need is stored
+//! separately.
+//!
+//! # Invariants
+//!
+//! - [`Tree::apply`] validates nothing and is idempotent. No well-formed transaction makes it fail.
+//! - A walk never lists a child before its parent.
+//! - A node stores only its own name, never its whole path.
 
 mod acl_cache;
 mod apply;

@@ -1,21 +1,21 @@
-//! The names of many children as replies hold them, kept from one listing to the next change.
+//! A cache of encoded child lists, in reply format, valid until the children change.
 //!
-//! A listing of thousands of children would otherwise touch a cache line or more for each, and
-//! clients that watch a directory list it again and again. Only large families are kept, and only
-//! once they are listed, so this takes at most as much memory as their names. Readers share nothing
-//! but what they read; the first one after a change keeps what it has written.
+//! Listing thousands of children would otherwise touch at least one cache line for each, and
+//! clients that watch a parent list it repeatedly. Only large families are cached, and only once
+//! they are listed, so the cache takes at most as much memory as their names. Readers share only
+//! read access; the first reader after a change stores its encoding.
 
 use rustc_hash::FxHashMap;
 use std::sync::OnceLock;
 
-/// The kept listings, by the family's place. For look-ups only.
+/// The cached listings, by family slot. Used for lookups only, never iterated.
 #[derive(Default)]
 pub(crate) struct Listings {
     kept: FxHashMap<u32, OnceLock<Box<[u8]>>>,
 }
 
 impl Listings {
-    /// A family has so many children now: what was kept of it is no longer true.
+    /// Invalidates the cached listing of a family that now has this many children.
     #[inline]
     pub(crate) fn changed(&mut self, family: u32, children: u32) {
         if children >= CHILDREN_MIN {
@@ -25,12 +25,12 @@ impl Listings {
         }
     }
 
-    /// The bytes that were kept of a family.
+    /// The cached listing of a family.
     pub(crate) fn of(&self, family: u32) -> Option<&[u8]> {
         self.kept.get(&family)?.get().map(|bytes| &bytes[..])
     }
 
-    /// Keeps what a listing wrote, if the family is large.
+    /// Caches an encoded listing, if the family is large.
     pub(crate) fn keep(&self, family: u32, bytes: &[u8]) {
         if let Some(place) = self.kept.get(&family) {
             // Another reader may have been first, with the same bytes.
@@ -39,5 +39,5 @@ impl Listings {
     }
 }
 
-/// Smaller families are written out each time.
+/// Families with fewer children are encoded each time.
 const CHILDREN_MIN: u32 = 128;

@@ -1,8 +1,8 @@
-//! The shape of the tree: records, names and data, and the links between them.
+//! The structure of the tree: records, names and data, and the links between them.
 //!
-//! Invariants: the root is node 0 and is never removed; a node is in the index under its parent
-//! and name, and in its parent's list of children; only nodes that had children (or a snapshot or
-//! a replayed delete says so) have a family; a node that is removed has no children.
+//! Invariants: the root is node 0 and is never removed; a node is in the index under its parent and
+//! name, and in its parent's list of children; a node has a family only if it has had children, or
+//! a snapshot or a replayed delete says so; a node that is removed has no children.
 
 use crate::blobs::{Blob, Blobs};
 use crate::index::{self, Index};
@@ -14,7 +14,7 @@ use wire::StatPersisted;
 /// The index of the root.
 pub(crate) const ROOT: u32 = 0;
 
-/// One cache line: what every node has.
+/// The fields that every node has, in one cache line.
 #[derive(Clone, Copy)]
 #[repr(align(64))]
 pub(crate) struct Record {
@@ -25,7 +25,7 @@ pub(crate) struct Record {
     pub(crate) version: i32,
     pub(crate) aversion: i32,
     pub(crate) parent: u32,
-    /// Neighbours among the children of the parent, newest first.
+    /// Links in the parent's list of children, newest first.
     prev: u32,
     next: u32,
     /// A slot of the ACL cache.
@@ -34,14 +34,14 @@ pub(crate) struct Record {
     family: u32,
 }
 
-/// What a node has only if it has, or had, children.
+/// The fields that a node needs only if it has, or had, children.
 #[derive(Clone, Copy)]
 pub(crate) struct Family {
     pub(crate) pzxid: i64,
     pub(crate) cversion: i32,
     pub(crate) children: u32,
     first: u32,
-    /// CRC-32 of the parent's path and data, so that a child that comes costs no pass over them.
+    /// The CRC-32 of the parent's path and data, so that adding a child need not rehash them.
     pub(crate) digest_prefix: u32,
 }
 
@@ -138,7 +138,7 @@ impl Nodes {
         }
     }
 
-    /// Gives a node what it needs to have children.
+    /// Gives a node a family, so that it can have children.
     pub(crate) fn add_family(&mut self, node: u32, digest_prefix: u32) {
         let pzxid = self.records[node].czxid;
         let family = Family { pzxid, digest_prefix, ..Family::EMPTY };
@@ -196,7 +196,7 @@ impl Nodes {
         if path == "/" { None } else { self.find(path) }
     }
 
-    /// Adds a node that is not there yet; its parent has a family.
+    /// Adds a node that does not exist yet. Its parent must have a family.
     pub(crate) fn insert(
         &mut self,
         parent: u32,
@@ -253,7 +253,7 @@ impl Nodes {
         std::iter::successors(self.first_child(node), |child| some(self.records[*child].next))
     }
 
-    /// Appends the vector of the children's names as jute has it.
+    /// Appends the children's names as a jute vector.
     pub(crate) fn put_children(&self, node: u32, out: &mut Vec<u8>) {
         let Some(family) = self.family(node) else { return put_int(out, 0) };
         let place = self.records[node].family;
@@ -284,7 +284,7 @@ impl Nodes {
         None
     }
 
-    /// `top` and all below it, parents first.
+    /// `top` and all its descendants, parents first.
     pub(crate) fn subtree(&self, top: u32) -> impl Iterator<Item = u32> + use<'_> {
         std::iter::successors(Some(top), move |node| self.after(*node, top))
     }

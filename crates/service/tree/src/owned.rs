@@ -1,4 +1,4 @@
-//! Nodes that go of themselves: small indexes of ephemerals, containers and nodes with a TTL.
+//! Indexes of the nodes that are deleted automatically: ephemeral, container and TTL nodes.
 
 use base::SessionId;
 use std::collections::{BTreeMap, BTreeSet};
@@ -7,7 +7,7 @@ use wire::OwnerKind;
 /// The rule for deleting containers that never had a child.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ReapRules {
-    /// After how many ms a container is deleted that never had a child
+    /// The age in ms at which a container that never had a child is deleted
     /// (`znode.container.maxNeverUsedIntervalMs`); 0 for never.
     pub never_used_ms: i64,
 }
@@ -57,7 +57,7 @@ impl Owned {
         }
     }
 
-    /// How many ephemerals there are.
+    /// The number of ephemeral nodes.
     pub(crate) fn ephemerals_count(&self) -> usize {
         self.ephemerals
     }

@@ -1,8 +1,9 @@
-//! The mark of a backup that holds only a part of a tree.
+//! The marker of a backup that contains only part of a tree.
 //!
-//! A restore that took it for a whole tree would delete all other nodes. Snapshots have ZooKeeper's
-//! format, so the mark is an ACL with a reserved id, to which no node refers. Servers start from
-//! such a file as from any other, and their own snapshots do not have the mark.
+//! A restore that mistook such a backup for a whole tree would delete all other nodes. Snapshots
+//! use ZooKeeper's format, so the marker is an ACL with a reserved id, to which no node refers.
+//! Servers can start from such a file as from any other, and their own snapshots do not have the
+//! marker.
 
 use std::fmt;
 use wire::{Acl, Id};
@@ -10,17 +11,18 @@ use wire::{Acl, Id};
 /// Which part of the ensemble's tree a backup holds.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Partial {
-    /// The chroot of the client that read it, which paths in the file lack. Empty if it had none.
+    /// The chroot of the client that made the backup. Paths in the file omit it. Empty if there was
+    /// none.
     pub chroot: String,
-    /// The top node of the subtree, as the file names it.
+    /// The path of the subtree's top node, as it appears in the file.
     pub top: String,
 }
 
 impl Partial {
-    /// The id of the mark in a snapshot's table of ACLs.
+    /// The id of the marker in a snapshot's ACL table.
     pub const ACL_ID: i64 = -3;
 
-    /// The mark as an entry of that table.
+    /// The marker as an entry of the ACL table.
     #[must_use]
     pub fn to_acl(&self) -> Vec<Acl> {
         let entry = |scheme, path: &String| Acl { perms: 0, id: Id::new(scheme, path.clone()) };
@@ -44,7 +46,7 @@ impl fmt::Display for Partial {
 }
 
 impl crate::Tree {
-    /// The mark of the file from which this tree was loaded, if that was a partial backup.
+    /// The marker of the file from which this tree was loaded, if that was a partial backup.
     #[must_use]
     pub fn partial(&self) -> Option<&Partial> {
         self.partial.as_deref()

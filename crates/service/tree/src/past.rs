@@ -1,8 +1,8 @@
-//! What a walk needs of the past: nodes as they were when it began.
+//! Copy-on-write state for exact walks: nodes as they were when the walk began.
 //!
-//! For an exact walk the tree keeps a node here before the first change behind the beginning of the walk, unless the
-//! walk has listed it already. So memory is needed only for what changes while the walk is under
-//! way.
+//! The tree saves a node here before its first change after the start of the walk, unless the walk
+//! has already listed it. Memory is therefore needed only for nodes that change while the walk is
+//! in progress.
 
 use crate::acl_cache::AclCache;
 use crate::nodes::Nodes;
@@ -11,15 +11,15 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use wire::{NodeRecord, StatPersisted};
 
-/// The past of one walk.
+/// The saved state of one walk.
 #[derive(Debug)]
 pub(crate) struct Past {
-    /// The last transaction that it shows. Nodes that were created later are not in it.
+    /// The last transaction that the walk shows. Nodes that were created later are omitted.
     start: Zxid,
-    /// A bit for each slot of a node: whether the walk has listed the node there. A node that gets
-    /// the slot later is newer than the walk, so its bit is never looked at.
+    /// One bit per node slot: whether the walk has listed the node in it. A node that reuses the
+    /// slot is newer than the walk, so its bit is never read.
     listed: Vec<u64>,
-    /// Nodes that have changed or gone and are not listed yet, by path.
+    /// Nodes that were changed or deleted and are not listed yet, by path.
     kept: BTreeMap<String, Kept>,
 }
 
@@ -35,7 +35,7 @@ impl Past {
         Past { start, listed: Vec::new(), kept: BTreeMap::new() }
     }
 
-    /// Keeps a node that is about to change, if the walk still has to list it.
+    /// Saves a node that is about to change, if the walk still has to list it.
     pub(crate) fn keep(&mut self, nodes: &Nodes, acls: &AclCache, node: u32) {
         let stat = nodes.stat(node);
         if stat.czxid > self.start.0 || self.is_listed(node) {
@@ -50,7 +50,7 @@ impl Past {
         });
     }
 
-    /// Lists the node in this slot as it was. Returns how many bytes that are.
+    /// Lists the node in this slot as it was when the walk began. Returns its size in bytes.
     pub(crate) fn list(
         &mut self,
         node: u32,
@@ -71,8 +71,8 @@ impl Past {
         }
     }
 
-    /// Lists nodes that have gone, parents first, when all others are listed. Returns whether there
-    /// are more.
+    /// Lists the deleted nodes, parents first, after all other nodes. Returns whether there are
+    /// more.
     pub(crate) fn list_gone(
         &mut self,
         nodes_max: usize,
@@ -90,7 +90,7 @@ impl Past {
         !self.is_done()
     }
 
-    /// Whether nothing is left that has gone.
+    /// Whether no deleted nodes remain to be listed.
     pub(crate) fn is_done(&self) -> bool {
         self.kept.is_empty()
     }
@@ -124,7 +124,7 @@ fn size(record: &NodeRecord<'_>) -> usize {
     record.path.len() + record.data.map_or(0, <[u8]>::len)
 }
 
-/// The word that has the bit of a node, and the bit.
+/// The word index and the bit mask of a node.
 fn place(node: u32) -> (usize, u64) {
     (node as usize / 64, 1 << (node % 64))
 }

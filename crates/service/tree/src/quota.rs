@@ -1,35 +1,36 @@
-//! Quotas: which paths have one, and the text in which limits and usage are kept.
+//! Quotas: which paths have one, and the text format of limits and usage.
 //!
-//! Usage is kept up on every server, outside of transactions, in the data of a node of its own.
+//! Every server updates usage itself, outside of transactions, in the data of a dedicated node.
 //! Source: ZooKeeper's `StatsTrack`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
-/// Below this node the paths that have quotas are repeated.
+/// The paths that have quotas are mirrored below this node.
 pub(crate) const QUOTA_ROOT: &str = "/zookeeper/quota";
 /// The name of the node that holds the limits.
 pub(crate) const LIMITS_NAME: &str = "zookeeper_limits";
 /// The name of the node that holds the usage.
 pub(crate) const STATS_NAME: &str = "zookeeper_stats";
 
-/// How much a subtree may hold. -1 is no limit.
+/// The limits of a subtree. -1 means no limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct QuotaLimits {
-    /// Nodes, its top included. A write beyond this is only reported.
+    /// Soft limit on the number of nodes, including the top node. A write beyond it is only
+    /// reported.
     pub count: i64,
-    /// Bytes of data. A write beyond this is only reported.
+    /// Soft limit on the bytes of data. A write beyond it is only reported.
     pub bytes: i64,
-    /// Nodes, its top included. A write beyond this is refused.
+    /// Hard limit on the number of nodes, including the top node. A write beyond it is rejected.
     pub count_hard: i64,
-    /// Bytes of data. A write beyond this is refused.
+    /// Hard limit on the bytes of data. A write beyond it is rejected.
     pub bytes_hard: i64,
 }
 
-/// How much a subtree holds. -1 is not known.
+/// The usage of a subtree. -1 means unknown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct QuotaUsage {
-    /// Nodes, with the top.
+    /// The number of nodes, including the top node.
     pub count: i64,
     /// Bytes of data.
     pub bytes: i64,
@@ -40,9 +41,9 @@ pub struct QuotaUsage {
 pub struct Quota {
     /// The top of the subtree.
     pub path: String,
-    /// How much the subtree may hold.
+    /// The limits of the subtree.
     pub limits: QuotaLimits,
-    /// How much it holds.
+    /// The current usage of the subtree.
     pub usage: QuotaUsage,
 }
 
@@ -83,28 +84,28 @@ impl QuotaPaths {
     }
 }
 
-/// The path that a node of the quota tree is about, if `parent` can hold limits or usage.
+/// The path to which a node in the quota tree applies, if `parent` can hold limits or usage.
 pub(crate) fn subject(parent: &str) -> Option<&str> {
     parent.strip_prefix(QUOTA_ROOT).filter(|path| path.starts_with('/') && path.len() > 1)
 }
 
-/// Where the usage of `path` is kept.
+/// The path of the node that stores the usage of `path`.
 pub(crate) fn stats_path(path: &str) -> String {
     format!("{QUOTA_ROOT}{path}/{STATS_NAME}")
 }
 
-/// Where the limits of `path` are kept.
+/// The path of the node that stores the limits of `path`.
 pub(crate) fn limits_path(path: &str) -> String {
     format!("{QUOTA_ROOT}{path}/{LIMITS_NAME}")
 }
 
-/// The text of limits and usage alike: `count=1,bytes=2` and, if there is more,
-/// `=;byteHardLimit=3;countHardLimit=4`.
+/// The text format of both limits and usage: `count=1,bytes=2`, optionally followed by more fields,
+/// such as `=;byteHardLimit=3;countHardLimit=4`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct QuotaText {
     pub(crate) count: i64,
     pub(crate) bytes: i64,
-    /// Whatever else there is, by name.
+    /// All other fields, by name.
     others: BTreeMap<String, i64>,
 }
 
@@ -113,7 +114,8 @@ impl QuotaText {
         QuotaText { count, bytes, others: BTreeMap::new() }
     }
 
-    /// Reads a text; what is missing or no number is -1, of a repeated name the last one counts.
+    /// Parses the text. A missing or non-numeric value is -1. If a name is repeated, the last value
+    /// wins.
     pub(crate) fn parse(text: Option<&[u8]>) -> QuotaText {
         let mut parsed = QuotaText::new(-1, -1);
         let text = String::from_utf8_lossy(text.unwrap_or_default());

@@ -1,10 +1,13 @@
-//! Plans the changes that make one tree like another, as ordinary requests of a client.
+//! Plans the changes that make one tree match another, as ordinary client requests.
 //!
-//! Ephemeral nodes belong to living sessions. Those of the wanted tree cannot come back, and those
-//! that are there are left alone, with all nodes above them.
+//! If no other client changes the nodes, each request of a plan succeeds in plan order. Parents are
+//! created before their children, and deleted after them.
 //!
-//! Guarantee: in the order of a plan each request can be done, if nobody else changes the nodes.
-//! Parents are created before their children, and deleted behind them.
+//! # Invariants
+//!
+//! - A plan never deletes an ephemeral node or one of its ancestors, because ephemeral nodes belong
+//!   to live sessions. Ephemeral nodes of the wanted tree are not restored.
+//! - A plan never changes the ensemble's configuration.
 
 mod batch;
 mod plan;

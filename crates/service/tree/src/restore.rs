@@ -1,7 +1,7 @@
-//! Building a tree from a snapshot's parts, in the order in which the file has them.
+//! Builds a tree from the parts of a snapshot, in file order.
 //!
-//! A fuzzy snapshot may refer to an access list that it does not hold; the replay of the log gives
-//! such nodes their lists. Until then nobody may do anything with them.
+//! A fuzzy snapshot may refer to an ACL that it does not contain. Replaying the log gives such
+//! nodes their ACLs; until then they grant no permissions.
 //! Source: ZooKeeper's `DataTree`.
 
 use crate::acl_cache;
@@ -14,13 +14,13 @@ use base::{SessionId, Zxid};
 use rustc_hash::FxHashMap;
 use wire::{Acl, Id, NodeRecord, OPEN_ACL_ID};
 
-/// Why a snapshot cannot be restored. It is corrupt; an older one may be good.
+/// Why a snapshot cannot be restored. The snapshot is corrupt; an older one may be intact.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RestoreError {
-    /// A node came before its parent, or without it.
+    /// A node appears before its parent, or without it.
     #[error("the parent of node \"{0}\" is not in the snapshot before it")]
     MissingParent(String),
-    /// A node came twice.
+    /// A node appears twice.
     #[error("node \"{0}\" is in the snapshot twice")]
     Duplicate(String),
     /// There is no root.
@@ -32,14 +32,14 @@ pub enum RestoreError {
 pub struct TreeBuilder {
     tree: Tree,
     has_root: bool,
-    /// Slots by the ids of the snapshot. For look-ups only.
+    /// ACL slots by their ids in the snapshot. Used for lookups only, never iterated.
     acls: FxHashMap<i64, u32>,
-    /// The parent of the last node: mostly that of the next, too.
+    /// The parent of the last node, which is usually also the parent of the next.
     parent: (String, u32),
 }
 
 impl TreeBuilder {
-    /// A builder that has got nothing yet.
+    /// An empty builder.
     #[must_use]
     pub fn new(config: Config) -> TreeBuilder {
         TreeBuilder {
@@ -50,12 +50,12 @@ impl TreeBuilder {
         }
     }
 
-    /// Adds a session, with its time-out in ms.
+    /// Adds a session, with its timeout in ms.
     pub fn session(&mut self, session: SessionId, timeout_ms: i32) {
         self.tree.sessions.insert(session, timeout_ms);
     }
 
-    /// Adds an access list.
+    /// Adds an ACL.
     pub fn acl(&mut self, id: i64, list: Vec<Acl>) {
         if id == SETTINGS_ACL_ID {
             self.tree.settings = list.into_iter().map(|entry| entry.id.id).collect();
@@ -67,10 +67,10 @@ impl TreeBuilder {
         }
     }
 
-    /// Adds a node. The root has the path "" and comes first.
+    /// Adds a node. The root has the path "" and must be added first.
     ///
     /// # Errors
-    /// If its parent did not come before it, or it came already.
+    /// If the node's parent has not been added, or the node was already added.
     pub fn node(&mut self, node: &NodeRecord<'_>) -> Result<(), RestoreError> {
         let path = &*node.path;
         if path.is_empty() {
@@ -138,7 +138,7 @@ impl TreeBuilder {
 }
 
 impl Tree {
-    /// Finds the paths that have quotas and counts what they hold.
+    /// Finds the paths that have quotas, and recomputes their usage.
     fn restore_quotas(&mut self) {
         let Some(top) = self.nodes.find(quota::QUOTA_ROOT) else { return };
         let mut subjects = Vec::new();

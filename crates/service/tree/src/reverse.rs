@@ -1,9 +1,10 @@
-//! CRC-32 backwards: what it was before its last bytes.
+//! Runs CRC-32 backwards, to recover its value before the last bytes.
 //!
-//! A step shifts the register by a byte and adds an entry of a table to it. No two entries have the
-//! same high byte, so that the register behind a step tells which it was. Source: ISO 3309.
+//! Each step shifts the register by one byte and adds a table entry. No two entries have the same
+//! high byte, so the register after a step identifies the entry.
+//! Source: ISO 3309.
 
-/// The CRC-32 of what stands before `bytes`, if `crc` is that of all.
+/// The CRC-32 of the data before `bytes`, given that `crc` covers that data followed by `bytes`.
 pub(crate) fn crc32(crc: u32, bytes: &[u8]) -> u32 {
     let mut register = !crc;
     for byte in bytes.iter().rev() {
@@ -13,7 +14,7 @@ pub(crate) fn crc32(crc: u32, bytes: &[u8]) -> u32 {
     !register
 }
 
-/// Reflected, as a register is that takes the low bits first.
+/// The polynomial in reflected form, for a register that takes the low bits first.
 const POLYNOMIAL: u32 = 0xedb8_8320;
 
 const TABLE: [u32; 256] = {
@@ -31,7 +32,7 @@ const TABLE: [u32; 256] = {
     table
 };
 
-/// By the high byte of an entry its place.
+/// Maps the high byte of a table entry to its index.
 const INDEXES: [u8; 256] = {
     let mut indexes = [0; 256];
     let mut index = 0;

@@ -1,8 +1,9 @@
-//! Settings that are part of the replicated state, for ensembles whose members execute requests.
+//! Settings that are part of the replicated state, for ensembles in which every member executes
+//! requests.
 //!
-//! The tree keeps them as opaque lines of text. Snapshots have ZooKeeper's format, so there the lines
-//! are an ACL with a reserved id, to which no node refers. Clients cannot see it, and readers that do
-//! not know the id drop it like any unused ACL.
+//! The tree stores them as opaque lines of text. Snapshots use ZooKeeper's format, so in a snapshot
+//! the lines are an ACL with a reserved id, to which no node refers. Clients cannot see it, and
+//! readers that do not know the id drop it like any unused ACL.
 
 use crate::nodes::ROOT;
 use crate::owned::Owned;
@@ -26,8 +27,8 @@ impl Tree {
         self.settings = lines;
     }
 
-    /// Changes how the field `ephemeralOwner` is read. If the rules differ from the present ones,
-    /// this visits every node.
+    /// Changes how the `ephemeralOwner` field is interpreted. If the rules differ from the current
+    /// ones, this visits every node.
     pub fn set_owner_rules(&mut self, rules: OwnerRules) {
         if std::mem::replace(&mut self.config.owners, rules) == rules {
             return;

@@ -1,31 +1,32 @@
 //! Fixed-size records in chunks: growth allocates one more chunk and copies nothing.
 //!
-//! Freed places form a list through the records themselves, so that freeing needs no memory.
+//! The free list is threaded through the freed records, so freeing needs no memory.
 
 use std::ops::{Index, IndexMut};
 
-/// No record: the end of a list, or a link that is not there.
+/// No record: the end of a list, or a null link.
 pub(crate) const NONE: u32 = u32::MAX;
 
-/// Records per chunk. 64 KiB of node records: some 20 us of page faults per growth.
+/// Records per chunk. That is 64 KiB of node records, or about 20 us of page faults per new chunk.
 const CHUNK: usize = 1024;
 
-/// What a slab can hold: a value with a field that may serve as a link while it is free.
+/// A value that a slab can hold. One of its fields serves as the free-list link while the slot is
+/// free.
 pub(crate) trait Slot: Copy {
-    /// The value of a place that was never used.
+    /// The value of a slot that was never used.
     const EMPTY: Self;
-    /// The link of a free place.
+    /// The free-list link of a free slot.
     fn link(&self) -> u32;
-    /// Makes this a free place with that link.
+    /// Marks this slot as free, with this free-list link.
     fn set_free(&mut self, link: u32);
 }
 
-/// A growing set of records with stable `u32` places.
+/// A growable set of records with stable `u32` indexes.
 pub(crate) struct Slab<T> {
     chunks: Vec<Box<[T]>>,
-    /// First of the freed places.
+    /// The head of the free list.
     free: u32,
-    /// First place that was never used.
+    /// The first slot that was never used.
     fresh: u32,
 }
 
@@ -34,7 +35,7 @@ impl<T: Slot> Slab<T> {
         Slab { chunks: Vec::new(), free: NONE, fresh: 0 }
     }
 
-    /// Stores `value` and answers with its place.
+    /// Stores `value`, and returns its index.
     pub(crate) fn insert(&mut self, value: T) -> u32 {
         let place = if self.free == NONE {
             let place = self.fresh;
@@ -53,7 +54,7 @@ impl<T: Slot> Slab<T> {
         place
     }
 
-    /// Gives a place back.
+    /// Frees a slot.
     pub(crate) fn remove(&mut self, place: u32) {
         let free = self.free;
         self[place].set_free(free);
@@ -74,7 +75,7 @@ impl<T> IndexMut<u32> for Slab<T> {
     }
 }
 
-/// A value of four bytes per place of a slab, 0 where nothing was written.
+/// A four-byte value for each slot of a slab; 0 where nothing was written.
 #[derive(Default)]
 pub(crate) struct Column {
     chunks: Vec<Box<[u32]>>,
@@ -85,7 +86,7 @@ impl Column {
         self.chunks.get(place as usize / CHUNK).map_or(0, |chunk| chunk[place as usize % CHUNK])
     }
 
-    /// Writes a value; gives what was there.
+    /// Writes a value, and returns the previous one.
     pub(crate) fn replace(&mut self, place: u32, value: u32) -> u32 {
         while self.chunks.len() <= place as usize / CHUNK {
             self.chunks.push(vec![0; CHUNK].into_boxed_slice());

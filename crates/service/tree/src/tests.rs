@@ -1,4 +1,4 @@
-//! The rules one by one, by their sections, and the tree against a model.
+//! Tests of the tree's individual rules, and of the tree against a model.
 
 mod listings;
 mod model;
@@ -367,7 +367,7 @@ fn section_10_lists_are_kept_once_and_ids_only_grow() {
     assert_eq!(ids(&tree), [(1, 1)]);
     apply(&mut tree, 5, &create("/c"));
     assert_eq!(ids(&tree), [(1, 1), (3, 1)]);
-    // Nulls and bytes that are not UTF-8 are kept as what they are read as: one list, not two.
+    // Nulls and invalid UTF-8 are stored in decoded form, so these are one ACL, not two.
     for (zxid, acl) in [(6, List::Nulls), (7, List::Blank), (8, List::Nulls)] {
         apply(&mut tree, zxid, &Op::SetAcl { path: "/c".into(), acl, version: 1 });
         assert_eq!(ids(&tree), [(1, 1), (4, 1)]);

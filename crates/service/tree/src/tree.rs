@@ -1,4 +1,4 @@
-//! The tree itself: what it holds, and every read.
+//! The tree itself: its state, and all read operations.
 
 use crate::acl_cache::{self, AclCache};
 use crate::digest::{DigestPrefix, Digests, counts, digest_of};
@@ -11,13 +11,13 @@ use base::{SessionId, WallTime, Zxid};
 use std::collections::BTreeMap;
 use wire::{Acl, OwnerKind, OwnerRules, Stat, StatPersisted};
 
-/// Settings that must be the same on every server of an ensemble, or their trees differ.
+/// Settings that must be the same on every server of an ensemble, or their trees diverge.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Config {
     /// `zookeeper.digest.enabled`: whether digests are computed and compared.
     pub digest: bool,
-    /// How the field `ephemeralOwner` is read: it says which nodes are containers or have a time to
-    /// live.
+    /// How the `ephemeralOwner` field is interpreted, which determines which nodes are containers
+    /// or have a TTL.
     pub owners: OwnerRules,
 }
 
@@ -27,8 +27,8 @@ impl Default for Config {
     }
 }
 
-/// A node. Good until that node is deleted; afterwards it may stand for another one, or reading
-/// through it may panic, so it is never kept across an [`Tree::apply`].
+/// A handle to a node, valid until that node is deleted. Afterwards it may refer to another node,
+/// or using it may panic, so it must not be kept across a [`Tree::apply`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct NodeIndex(pub(crate) u32);
 
@@ -44,23 +44,23 @@ pub struct Tree {
     pub(crate) partial: Option<Box<crate::Partial>>,
     pub(crate) digests: Digests,
     pub(crate) last_zxid: Zxid,
-    /// As `last_zxid`, but never the beginning of an epoch that this tree has seen.
+    /// Like `last_zxid`, but not advanced by the beginning of an epoch.
     pub(crate) last_txn: Zxid,
     /// The sum of the sizes of all paths and data; the root counts twice, under both of its names.
     pub(crate) size: u64,
     pub(crate) cursors: Cursors,
-    /// Whether walks list what the tree held when they began. Then a tree that is restored must also
-    /// go on as this one does. So the usage of a quota is always what a restore would count: clients
-    /// can write what they like there, and a quota may refuse a request.
+    /// Whether walks list the tree as it was when they began. A restored tree must then also behave
+    /// exactly like this one. Quota usage is therefore always kept at the value that a restore
+    /// would compute, because clients can overwrite it and a quota may reject a request.
     pub(crate) is_exact: bool,
-    /// How many nodes were removed, wrapping around: hints hold only while it does not change.
+    /// A wrapping count of removed nodes. Hints are valid only while it does not change.
     pub(crate) removals: u32,
-    /// The parent of the nodes that were last changed, where the next change is looked for first.
+    /// The cached parent of the last changed nodes, where the next lookup starts.
     pub(crate) near: Neighbourhood,
 }
 
 impl std::fmt::Debug for Tree {
-    /// A tree is large: how many nodes it has, and where it stands.
+    /// Prints only the node count and the last zxid, because a tree is large.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let (nodes, last_zxid) = (self.node_count(), self.last_zxid());
         f.debug_struct("Tree")
@@ -85,7 +85,7 @@ impl Tree {
         tree
     }
 
-    /// A root that is still to be replaced, and nothing else.
+    /// A tree with only a placeholder root, which the caller replaces.
     pub(crate) fn bare(config: Config) -> Tree {
         Tree {
             config,
@@ -107,7 +107,8 @@ impl Tree {
         }
     }
 
-    /// The node at `path`. "" and "/" are the root; all else is taken verbatim ("/a/" is none).
+    /// The node at `path`. "" and "/" are the root. Other paths are taken verbatim, so "/a/" does
+    /// not find "/a".
     #[must_use]
     pub fn find(&self, path: &str) -> Option<NodeIndex> {
         self.nodes.find(path).map(NodeIndex)
@@ -119,13 +120,13 @@ impl Tree {
         self.nodes.child(parent.0, name).map(NodeIndex)
     }
 
-    /// The parent; `None` of the root.
+    /// The parent; `None` for the root.
     #[must_use]
     pub fn parent(&self, node: NodeIndex) -> Option<NodeIndex> {
         (node.0 != ROOT).then(|| NodeIndex(self.nodes.record(node.0).parent))
     }
 
-    /// The whole path; "/" of the root.
+    /// The full path; "/" for the root.
     #[must_use]
     pub fn path(&self, node: NodeIndex) -> String {
         let mut path = String::new();
@@ -148,7 +149,7 @@ impl Tree {
         self.stat_with(node.0, blob.owner, data_size(blob.data) as i32)
     }
 
-    /// As [`Tree::stat`], for a caller that knows how long the data is.
+    /// Like [`Tree::stat`], for a caller that knows the length of the data.
     #[inline]
     pub(crate) fn stat_of_length(&self, node: u32, data_length: i32) -> Stat {
         self.stat_with(node, self.nodes.owner(node), data_length)
@@ -166,7 +167,7 @@ impl Tree {
             ctime: record.ctime,
             mtime: record.mtime,
             version: record.version,
-            // Each child counts when it is created and again when it is gone.
+            // Each child counts once when it is created and again when it is deleted.
             cversion: created.wrapping_mul(2).wrapping_sub(num_children),
             aversion: record.aversion,
             ephemeral_owner: self.config.owners.visible(owner),
@@ -183,29 +184,29 @@ impl Tree {
         self.nodes.stat(node.0)
     }
 
-    /// How many children there are.
+    /// The number of children.
     #[must_use]
     pub fn num_children(&self, node: NodeIndex) -> usize {
         self.nodes.family(node.0).map_or(0, |family| family.children as usize)
     }
 
-    /// The names of the children, in no order that matters.
+    /// The names of the children, in unspecified order.
     pub fn children(&self, node: NodeIndex) -> impl Iterator<Item = &str> {
         self.nodes.children(node.0).map(|child| self.nodes.name(child))
     }
 
-    /// Appends the vector of the children's names as replies hold it, in no order that matters.
+    /// Appends the vector of the children's names in reply format, in unspecified order.
     pub fn put_children(&self, node: NodeIndex, out: &mut Vec<u8>) {
         self.nodes.put_children(node.0, out);
     }
 
-    /// The access list; `None` is the open one that was never given, which allows everything.
+    /// The node's ACL; `None` is the implicit open ACL, which allows everything.
     #[must_use]
     pub fn acl(&self, node: NodeIndex) -> Option<&[Acl]> {
         self.acls.list(self.nodes.record(node.0).acl)
     }
 
-    /// Whether its list lets everyone do everything, as most do.
+    /// Whether the node has the open ACL, as most nodes do.
     #[must_use]
     pub fn is_open(&self, node: NodeIndex) -> bool {
         self.acls.is_open(self.nodes.record(node.0).acl)
@@ -217,13 +218,13 @@ impl Tree {
         self.kind(node.0)
     }
 
-    /// The node's part of the digest; 0 for what is not counted, or with digests off.
+    /// The node's part of the digest; 0 for an excluded node, or if digests are disabled.
     #[must_use]
     pub fn node_digest(&self, node: NodeIndex) -> u32 {
         self.digests.of(node.0)
     }
 
-    /// What the node's path and data add to its digest; `path` is the node's own.
+    /// The digest of the node's path and data. `path` must be the node's own path.
     #[must_use]
     pub fn digest_prefix(&self, node: NodeIndex, path: &str) -> DigestPrefix {
         match self.nodes.family(node.0) {
@@ -234,20 +235,20 @@ impl Tree {
         }
     }
 
-    /// How many nodes are below it. Walks them.
+    /// The number of descendants. Visits each of them.
     #[must_use]
     pub fn descendants(&self, node: NodeIndex) -> usize {
         if node.0 == ROOT { self.nodes.len() - 1 } else { self.nodes.subtree(node.0).count() - 1 }
     }
 
-    /// The digest of the whole tree; 0 with digests off.
+    /// The digest of the whole tree; 0 if digests are disabled.
     #[must_use]
     pub fn digest(&self) -> u64 {
         self.digests.total()
     }
 
-    /// The last transaction at which the digest was known, and that digest: what a snapshot says
-    /// of itself. Zero before the first, and not moving while the tree is fuzzy.
+    /// The last transaction at which the digest was known, and that digest. A snapshot records this
+    /// pair. It is zero before the first transaction, and does not advance while the tree is fuzzy.
     #[must_use]
     pub fn digest_applied(&self) -> (Zxid, u64) {
         self.digests.last
@@ -258,7 +259,7 @@ impl Tree {
         self.digests.log()
     }
 
-    /// How often the digest of a transaction was not that of the tree.
+    /// How often a transaction's digest differed from the tree's.
     #[must_use]
     pub fn digest_mismatches(&self) -> u64 {
         self.digests.mismatches
@@ -271,18 +272,18 @@ impl Tree {
     }
 
     /// The last transaction that was applied; a restored state counts as one. Snapshots are named
-    /// after it, since other members could not compare the beginning of an epoch.
+    /// after it, because other members cannot compare the zxid that begins an epoch.
     #[must_use]
     pub fn last_txn(&self) -> Zxid {
         self.last_txn
     }
 
-    /// The sessions and their time-outs in ms, by id.
+    /// The sessions and their timeouts in ms, by id.
     pub fn sessions(&self) -> impl Iterator<Item = (SessionId, i32)> {
         self.sessions.iter().map(|(session, timeout_ms)| (*session, *timeout_ms))
     }
 
-    /// The time-out of a session in ms, if there is such a session.
+    /// The timeout of a session in ms, if the session exists.
     #[must_use]
     pub fn session_timeout(&self, session: SessionId) -> Option<i32> {
         self.sessions.get(&session).copied()
@@ -293,7 +294,7 @@ impl Tree {
         self.sorted_paths(self.owned.of_session(session)).into_iter()
     }
 
-    /// How many ephemeral nodes there are.
+    /// The number of ephemeral nodes.
     #[must_use]
     pub fn ephemerals_count(&self) -> usize {
         self.owned.ephemerals_count()
@@ -304,19 +305,19 @@ impl Tree {
         self.owned.sessions()
     }
 
-    /// The sessions that have ephemeral nodes and do not exist: what a replay may leave.
+    /// The sessions that own ephemeral nodes but no longer exist. A replay can leave these.
     pub fn orphan_sessions(&self) -> impl Iterator<Item = SessionId> {
         self.owned.sessions().filter(|session| !self.sessions.contains_key(session))
     }
 
-    /// The containers and the nodes with a TTL that have had their time, sorted by path.
+    /// The containers and TTL nodes that are due for deletion, sorted by path.
     #[must_use]
     pub fn reapable(&self, now: WallTime, rules: ReapRules) -> Vec<String> {
         self.reapable_by(rules, |(_, mtime), limit_ms| now.0.saturating_sub(mtime.0) > limit_ms)
     }
 
-    /// As [`Tree::reapable`], with the caller's measure of time. `is_older` gets the `mzxid` and
-    /// `mtime` of a node, and says whether that write is more than so many ms old.
+    /// Like [`Tree::reapable`], with the caller's measure of time. `is_older` gets a node's `mzxid`
+    /// and `mtime` and a limit in ms, and returns whether that write is older than the limit.
     #[must_use]
     pub fn reapable_by(
         &self,
@@ -338,7 +339,7 @@ impl Tree {
         self.sorted_paths(containers.chain(ttls))
     }
 
-    /// The quota that `path` falls under: the deepest one, if its usage is kept.
+    /// The quota that applies to `path`: the deepest one, if it has a usage node.
     #[must_use]
     pub fn quota(&self, path: &str) -> Option<Quota> {
         let path = self.quotas.deepest(path)?;
@@ -350,7 +351,7 @@ impl Tree {
         self.quotas.iter().map(|path| self.quota_of(path))
     }
 
-    /// How many nodes there are, as ZooKeeper counts: the root twice.
+    /// The number of nodes. As in ZooKeeper, the root counts twice.
     #[must_use]
     pub fn node_count(&self) -> usize {
         self.nodes.len() + 1
@@ -362,7 +363,7 @@ impl Tree {
         self.size
     }
 
-    /// How many different access lists clients have set.
+    /// The number of distinct ACLs that clients have set.
     #[must_use]
     pub fn acl_count(&self) -> usize {
         self.acls.len()
@@ -388,7 +389,8 @@ impl Tree {
         Quota { path: path.to_owned(), limits, usage }
     }
 
-    /// Renews a node's digest from its path, its data, which the caller has, and its stat.
+    /// Recomputes a node's digest from its path, its data, which the caller passes in, and its
+    /// stat.
     pub(crate) fn redigest(
         &mut self,
         node: u32,
@@ -417,7 +419,7 @@ impl Tree {
         self.digests.set(node, digest);
     }
 
-    /// Renews a node's digest where only its stat has changed.
+    /// Recomputes a node's digest after only its stat has changed.
     pub(crate) fn redigest_stat(&mut self, node: u32, path: &str, foreseen: Option<Foreseen>) {
         if !self.digests.enabled || !counts(path) {
             return;
@@ -448,7 +450,7 @@ impl Tree {
         self.nodes.add_family(node, prefix);
     }
 
-    /// Adds a node at a path whose parent exists and where there is none.
+    /// Adds a node at an unused path whose parent exists.
     pub(crate) fn insert(
         &mut self,
         path: &str,
@@ -461,7 +463,8 @@ impl Tree {
         self.insert_at((parent, name), path, data, acl, stat, None)
     }
 
-    /// Adds a node where there is none: its links, its digest, its kind, its size.
+    /// Adds a node at an unused path, and updates the links, the digest, the owner indexes and the
+    /// size.
     pub(crate) fn insert_at(
         &mut self,
         (parent, name): (u32, &str),
@@ -480,7 +483,8 @@ impl Tree {
     }
 }
 
-/// What a node adds to the approximate size: characters as ZooKeeper counts them (UTF-16).
+/// A node's contribution to the approximate size. Path characters are counted in UTF-16, as in
+/// ZooKeeper.
 pub(crate) fn node_size(path: &str, data: Option<&[u8]>) -> u64 {
     let characters = if path.is_ascii() { path.len() } else { path.encode_utf16().count() };
     characters as u64 + data_size(data)

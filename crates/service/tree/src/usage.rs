@@ -26,7 +26,7 @@ impl Tree {
         self.use_quota(path, data_size(data) as i64, 1);
     }
 
-    /// Counts what `subject` holds and keeps it, if there is a place for it.
+    /// Recomputes the usage of `subject` and stores it, if its usage node exists.
     pub(crate) fn recount_quota(&mut self, subject: &str) {
         let Some(stats) = self.nodes.find(&quota::stats_path(subject)) else { return };
         let (mut count, mut bytes) = (0, 0);

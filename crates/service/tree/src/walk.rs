@@ -1,16 +1,16 @@
-//! The walk of a snapshot: all nodes, parents first, in batches between which writes go on.
+//! The walk for a snapshot: lists all nodes, parents first, in batches between which writes
+//! continue.
 //!
-//! The tree itself knows the cursors of all walks under way, so that a delete can move them on;
-//! there is no copy of anything but the sessions and the table of access lists, which are taken
-//! when a walk begins. A walk that is dropped is over, and the tree forgets its cursor.
-//! New children come first among their siblings: a child created after its parent was listed is
-//! behind the cursor and is not listed, so a listed stat agrees with the listed children but for
-//! deletes, which a replay does again.
+//! The tree tracks the cursors of all walks in progress, so that a delete can advance them. Only
+//! the sessions and the ACL table are copied, when a walk begins. Dropping a walk ends it, and the
+//! tree discards its cursor. New children are inserted first among their siblings, so the cursor
+//! has already passed a child that is created after its parent was listed. A listed stat therefore
+//! agrees with the listed children except for deletes, which a replay repeats.
 //!
-//! Such a snapshot is *fuzzy*: the transactions behind its name must be applied again. Where
-//! requests are replayed and not transactions, that would give other results. There walks are exact:
-//! [`Past`] has the nodes that change before they are listed. A fuzzy walk keeps only what a replay
-//! could not repair: see [`Tree::keep_unnamed`].
+//! Such a snapshot is *fuzzy*: the transactions after the zxid in its name must be applied again.
+//! Replaying requests instead of transactions would give different results, so in that case walks
+//! are exact: [`Past`] saves the nodes that change before they are listed. A fuzzy walk saves only
+//! the nodes that a replay could not repair: see [`Tree::keep_unnamed`].
 
 use crate::nodes::{Nodes, ROOT};
 use crate::past::Past;
@@ -22,21 +22,21 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use wire::{Acl, NodeRecord};
 
-/// A batch ends after so many bytes of data, however few nodes that is: it holds up the writes.
+/// A batch ends after this many bytes of data, however few nodes that is, because it blocks writes.
 const BATCH_SIZE_MAX: usize = 1 << 20;
 
-/// A walk that has begun, over one tree. Any number of them may be under way.
+/// A walk in progress over one tree. Any number of walks may run at once.
 #[derive(Debug)]
 pub struct Walk {
     cursor: Cursor,
-    /// The last transaction that is in the snapshot as a whole: the snapshot's name.
+    /// The last transaction that the snapshot fully contains. The snapshot is named after it.
     pub start: Zxid,
-    /// The sessions and their time-outs in ms.
+    /// The sessions and their timeouts in ms.
     pub sessions: Vec<(SessionId, i32)>,
-    /// The ACLs by id. Nodes may refer to ACLs that came later. [`Tree::settings`] are
-    /// among them.
+    /// The ACLs by id, including the one that holds [`Tree::settings`]. Nodes may refer to ACLs
+    /// that were added later.
     pub acls: Vec<(i64, Arc<[Acl]>)>,
-    /// The tree's digest at the beginning, and the transaction that it is of.
+    /// The tree's digest when the walk began, with the transaction that it belongs to.
     digest: (Zxid, u64),
 }
 
@@ -47,19 +47,19 @@ impl Walk {
         self.cursor.next.load(Ordering::Relaxed) == NONE && self.cursor.past().is_done()
     }
 
-    /// The digest of the tree that this walk lists, with the transaction that it is of; `None` if the
-    /// walk is fuzzy.
+    /// The digest of the tree that this walk lists, with the transaction that it belongs to; `None`
+    /// if the walk is fuzzy.
     #[must_use]
     pub fn exact_digest(&self) -> Option<(Zxid, u64)> {
         self.cursor.is_exact.then_some(self.digest)
     }
 }
 
-/// Where a walk is, as the tree and the walk both know it.
+/// The progress of a walk, shared between the tree and the walk.
 #[derive(Debug)]
 struct Course {
-    /// The next node that it lists, or none. Atomic, since a walk holds the tree shared; the lock
-    /// that guards the tree's writes orders it.
+    /// The next node to list, or `NONE`. Atomic because a walk has only shared access to the tree;
+    /// the lock that guards the tree's writes provides the ordering.
     next: AtomicU32,
     past: Mutex<Past>,
     is_exact: bool,
@@ -73,13 +73,13 @@ impl Course {
 
 type Cursor = Arc<Course>;
 
-/// The cursors of the walks under way. Behind a lock of its own, since walks begin on a tree that
-/// is shared; nothing waits while it is held.
+/// The cursors of the walks in progress. They have their own lock because walks begin on a shared
+/// tree. No code blocks while holding it.
 #[derive(Debug, Default)]
 pub(crate) struct Cursors(Mutex<Vec<Cursor>>);
 
 impl Cursors {
-    /// Moves on from a leaf that is about to be removed.
+    /// Advances the cursors past a leaf that is about to be removed.
     pub(crate) fn leave(&mut self, nodes: &Nodes, node: u32) {
         for cursor in self.active() {
             if cursor.next.load(Ordering::Relaxed) == node {
@@ -113,13 +113,13 @@ impl Cursors {
     }
 }
 
-/// The tree's own reference is the last one when the walk is gone.
+/// Removes the cursors of dropped walks, to which the tree holds the only reference.
 fn forget_dropped(cursors: &mut Vec<Cursor>) {
     cursors.retain(|cursor| Arc::strong_count(cursor) > 1);
 }
 
 impl Tree {
-    /// Begins a walk, beside those that are under way.
+    /// Begins a walk. Other walks may be in progress.
     pub fn begin_walk(&self) -> Walk {
         Walk {
             cursor: self.cursors.begin(self.last_txn, self.is_exact),
@@ -130,13 +130,13 @@ impl Tree {
         }
     }
 
-    /// From now on a walk lists exactly what the tree held when it began. This takes memory for what
-    /// changes before it is listed.
+    /// Makes later walks list the tree exactly as it was when they began. This takes memory for
+    /// nodes that change before they are listed.
     pub fn walk_exactly(&mut self) {
         self.is_exact = true;
     }
 
-    /// Must be called before a node changes in what a snapshot has of it.
+    /// Must be called before any part of a node that a snapshot stores is changed.
     #[inline]
     pub(crate) fn keep_past(&mut self, node: u32) {
         if self.is_exact {
@@ -158,9 +158,9 @@ impl Tree {
         }
     }
 
-    /// Lists up to `nodes_max` nodes, or about a MiB, parents first and the root as "". Answers
-    /// whether there are more; also "no" to a walk of another tree, which this one may have taken
-    /// the place of: then [`Walk::is_done`] stays false.
+    /// Lists up to `nodes_max` nodes, or about 1 MiB, parents first and the root as "". Returns
+    /// whether there are more. Also returns false for a walk of another tree, such as one that this
+    /// tree has replaced; [`Walk::is_done`] then stays false.
     pub fn walk_next(
         &self,
         walk: &mut Walk,
@@ -200,7 +200,7 @@ impl Tree {
         next.is_some() || !past.is_done()
     }
 
-    /// The node after `node`, with `path` made its own.
+    /// The node after `node`. Updates `path` to that node's path.
     fn advance(&self, node: u32, path: &mut String) -> Option<u32> {
         let next = self.nodes.after(node, ROOT)?;
         let parent = self.nodes.record(next).parent;

@@ -1,4 +1,4 @@
-//! Who is let in, by scheme and by entry.
+//! Tests of authentication and ACL checks for each scheme.
 
 use std::net::{IpAddr, Ipv4Addr};
 

@@ -1,11 +1,11 @@
-//! The gate keeps the requests of a session in their order, although reads and writes are handled
-//! in different places.
+//! The gate keeps a session's requests in order, although reads and writes are handled in different
+//! places.
 //!
-//! Writes go to the member at once, also behind reads that wait: so the writes of a client that
-//! does not wait for answers share a batch. The reads between them run while the writes are
-//! applied, each after the write before it and before the one behind it. Only behind a read that
-//! waits for a round the writes wait as well, for they might be applied before that read may run.
-//! The bodies of waiting requests are in one buffer, so that a waiting request costs no allocation.
+//! Writes go to the member immediately, even if earlier reads are waiting, so that the writes of a
+//! pipelining client share a batch. The reads in between run while the writes are applied, each
+//! after the preceding write and before the next. The exception is a read that waits for a read
+//! index round: later writes wait too, because they could otherwise be applied before that read
+//! runs. The bodies of waiting requests share one buffer, so a waiting request needs no allocation.
 
 use super::{Connection, Desk, OUTBOX_PAUSE_BYTES};
 use crate::submission::{Ask, Ids, Origin};
@@ -23,20 +23,20 @@ use wire::OpCode;
 #[derive(Debug, Default)]
 pub(super) struct Gate {
     waiting: VecDeque<Waiting>,
-    /// The bodies of waiting requests, one behind the other.
+    /// The bodies of waiting requests, concatenated.
     bodies: Vec<u8>,
-    /// How many bytes were ever removed from the front of `bodies`: positions count from the first
-    /// byte that was ever put there.
+    /// The total number of bytes removed from the front of `bodies`. Positions count from the first
+    /// byte ever stored.
     bodies_start: usize,
-    /// How many writes the member has and has not answered.
+    /// The number of writes submitted to the member and not yet answered.
     submitted: usize,
-    /// How much the waiting reads weigh, by what their replies may hold.
+    /// The total weight of the waiting reads, which reflects the possible size of their replies.
     reads_weight: usize,
-    /// How many writes wait here and were not given to the member.
+    /// The number of writes held here and not yet submitted to the member.
     held: usize,
-    /// How many rounds this connection has asked the member for, on behalf of linearizable reads.
+    /// The number of read index rounds that this connection has requested for linearizable reads.
     asked: u64,
-    /// How many of those rounds are over.
+    /// The number of those rounds that have completed.
     confirmed: u64,
 }
 
@@ -51,12 +51,13 @@ pub(super) struct Waiting {
 
 #[derive(Debug)]
 enum Kind {
-    /// A write that the member has.
+    /// A write that was submitted to the member.
     Submitted,
-    /// A read. It runs when it is the oldest request and this round is over; 0 stands for no round.
+    /// A read. It runs when it is the oldest request and `round` has completed; 0 means that it
+    /// needs no round.
     Read { ids: Ids, round: u64 },
-    /// A write that must not overtake the reads before it: there are too many of them, or one waits
-    /// for a round.
+    /// A write that must not overtake the earlier reads, because there are too many of them or one
+    /// waits for a round.
     Held(Ids),
 }
 
@@ -73,19 +74,20 @@ impl Gate {
         self.waiting.len() >= WAITING_MAX || self.bodies.len() >= BODIES_MAX_BYTES
     }
 
-    /// Whether a write may go to the member although reads wait in front of it.
+    /// Whether a write may be submitted to the member although earlier reads are waiting.
     pub(super) fn is_open_for_writes(&self) -> bool {
         self.held == 0 && self.reads_weight <= READS_AHEAD_MAX && self.confirmed == self.asked
     }
 
-    /// Notes a write that the member was given.
+    /// Records a write that was submitted to the member.
     pub(super) fn submitted(&mut self, op: OpCode, xid: i32, arrived: Time) {
         self.submitted += 1;
         let at = self.bodies_start + self.bodies.len();
         self.waiting.push_back(Waiting { op, xid, arrived, kind: Kind::Submitted, body: at..at });
     }
 
-    /// Takes out the oldest write, which is answered now; `None` if the member has none.
+    /// Removes the oldest request so that it can be answered; `None` unless it is a submitted
+    /// write.
     pub(super) fn answer(&mut self) -> Option<Waiting> {
         if !matches!(self.waiting.front()?.kind, Kind::Submitted) {
             return None;
@@ -108,8 +110,8 @@ impl Gate {
         self.waiting.push_back(Waiting { op, xid, arrived, kind, body });
     }
 
-    /// Gives memory back: all of it when nothing waits, else the part before the oldest request
-    /// once that is the larger one.
+    /// Releases buffer space: all of it when no request waits, otherwise the part before the oldest
+    /// request once that exceeds half of the buffer.
     fn release(&mut self) {
         match self.waiting.front() {
             None => {
@@ -129,14 +131,14 @@ impl Gate {
 }
 
 impl Connection {
-    /// Keeps a read that has to wait.
+    /// Queues a read that has to wait.
     pub(super) fn keep_read(&mut self, op: OpCode, xid: i32, body: &[u8], now: Time) {
         let kind = Kind::Read { ids: Ids::clone(&self.ids), round: 0 };
         self.gate.keep(op, xid, now, kind, body);
     }
 
-    /// Keeps a linearizable read, and has the member find out what it must see. One question serves
-    /// all reads that come before the member takes it.
+    /// Queues a linearizable read and requests a read index from the member. One request covers all
+    /// reads that arrive before the member picks it up.
     pub(super) fn keep_linearizable_read(
         &mut self,
         op: OpCode,
@@ -154,14 +156,14 @@ impl Connection {
         self.gate.keep(op, xid, desk.now, kind, body);
     }
 
-    /// The member has answered the oldest [`Ask::ReadIndex`]: the tree holds everything that the
-    /// reads waiting for it must see.
+    /// Handles the member's response to the oldest [`Ask::ReadIndex`]: the tree now contains every
+    /// write that the reads waiting for it must see.
     pub fn confirmed(&mut self, desk: &mut Desk<'_>) {
         self.gate.confirmed = self.gate.asked.min(self.gate.confirmed + 1);
         self.drain_gate(desk);
     }
 
-    /// Gives a write to the member, or keeps it here while too many reads are before it.
+    /// Submits a write to the member, or holds it here if it must not overtake the earlier reads.
     pub(super) fn submit(&mut self, op: OpCode, xid: i32, body: &[u8], desk: &mut Desk<'_>) {
         if self.gate.is_open_for_writes() {
             self.gate.submitted(op, xid, desk.now);
@@ -175,11 +177,10 @@ impl Connection {
         }
     }
 
-    /// Runs the reads that are the oldest requests now, and submits the writes that were kept
-    /// behind them.
+    /// Runs the reads at the front of the queue, and submits the writes that were held after them.
     ///
-    /// If the member has a write behind them, the reads must run now, for that write may be applied
-    /// next. Otherwise they stop while the client does not take its replies.
+    /// If a later write was already submitted, the reads must run now, because that write may be
+    /// applied next. Otherwise they pause while the client is not reading its replies.
     pub(super) fn drain_gate(&mut self, desk: &mut Desk<'_>) {
         while let Some(front) = self.gate.waiting.front() {
             match front.kind {
@@ -193,7 +194,7 @@ impl Connection {
                 Kind::Read { .. } | Kind::Held(_) => {}
             }
             let Some(waiting) = self.gate.waiting.pop_front() else { break };
-            // The bodies are lent out while the connection works on one of them.
+            // The buffer is moved out while the connection processes one of the bodies.
             let bodies = std::mem::take(&mut self.gate.bodies);
             let start = self.gate.bodies_start;
             let body = &bodies[waiting.body.start - start..waiting.body.end - start];
@@ -237,17 +238,19 @@ impl Connection {
     }
 }
 
-/// A read's share of [`READS_AHEAD_MAX`]: one multiRead may hold as much as many reads.
+/// A read's share of [`READS_AHEAD_MAX`]. One multiRead can return as much data as many reads.
 fn weight(op: OpCode) -> usize {
     if op == OpCode::MultiRead { READS_AHEAD_MAX + 1 } else { 1 }
 }
 
-/// How many requests of one connection may wait.
+/// The maximum number of waiting requests per connection.
 const WAITING_MAX: usize = 2048;
-/// When the bodies of waiting requests take so many bytes, no more are read from this connection.
+/// When the bodies of waiting requests reach this size, the server stops reading from the
+/// connection.
 const BODIES_MAX_BYTES: usize = 4 << 20;
-/// How many bytes of memory an idle connection keeps for bodies.
+/// The buffer capacity that an idle connection keeps for bodies.
 const BODIES_KEPT_BYTES: usize = 4096;
-/// How many reads a write may overtake on its way to the member. Their replies are made while the
-/// write is being applied, whether the client takes them or not, so their number is bounded.
+/// The maximum number of reads that a write may overtake on its way to the member. Their replies
+/// are built while the write is applied, whether or not the client is reading, so their number must
+/// be bounded.
 const READS_AHEAD_MAX: usize = 64;

@@ -1,4 +1,4 @@
-//! The first frame of a connection, and its answer.
+//! The handshake: a connection's connect request and its response.
 
 use super::{Access, Connection, Desk, Phase};
 use crate::session::password;
@@ -15,8 +15,9 @@ impl Connection {
         self.phase == Phase::Fresh
     }
 
-    /// Takes the connect request: malformed, or from a client that has seen more than this server
-    /// has, it closes the connection without a word, so that the client tries another server.
+    /// Handles the connect request. If it is malformed, or the client has seen a later zxid than
+    /// this server, the connection is closed without a response, so that the client tries another
+    /// server.
     pub(super) fn shake_hands(&mut self, frame: &[u8], desk: &mut Desk<'_>) {
         let Ok(request) = ConnectRequest::decode(&mut Reader::new(frame)) else {
             return self.close();
@@ -41,7 +42,7 @@ impl Connection {
         desk.submissions.ask(Origin { connection, session, xid: 0, ids, arrived }, ask);
     }
 
-    /// The member's answer: the session is open on this connection.
+    /// Completes the handshake: the member has opened the session on this connection.
     pub fn established(&mut self, session: SessionId, timeout_ms: i32, access: Access) {
         let Phase::Establishing { read_only_known } = self.phase else { return };
         self.phase = Phase::Open;
@@ -55,14 +56,14 @@ impl Connection {
         });
     }
 
-    /// The session is a new one, by the transaction at `zxid`: that counts as a write.
+    /// Counts the creation of a new session, by the transaction at `zxid`, as a write.
     pub(crate) fn count_opening(&mut self, zxid: Zxid, now: Time) {
-        let latency = now.since(self.last_heard); // nothing was read since it was asked for
+        let latency = now.since(self.last_heard); // nothing was read since the connect request
         self.tally.answered(latency);
         self.stats.opened(zxid, latency, now);
     }
 
-    /// The member's answer: the session is over, or the password is not its own.
+    /// Rejects the handshake: the session has ended, or the password is wrong.
     pub fn refused(&mut self, access: Access) {
         let Phase::Establishing { read_only_known } = self.phase else { return };
         let read_only = read_only_known.then_some(access == Access::ReadOnly);

@@ -1,8 +1,8 @@
-//! Logins by SASL: the exchange of tokens that proves who a client is.
+//! SASL authentication: the token exchange that proves a client's identity.
 //!
-//! They are answered at arrival, before requests that wait. A connection has one login. When that
-//! has failed, the connection is closed, unless `allowSaslFailedClients` lets it stay without the
-//! identity.
+//! Tokens are answered on arrival, ahead of waiting requests. A connection has one exchange. If it
+//! fails, the connection is closed, unless `allowSaslFailedClients` lets the client stay without
+//! the identity.
 
 use super::{Connection, Desk, Reply, Then};
 use crate::Config;
@@ -11,18 +11,18 @@ use jute::{Reader, put_buffer};
 use sasl::{Answer, Login};
 use wire::{ErrorCode, Id};
 
-/// What a connection knows of its login.
+/// The SASL authentication state of a connection.
 #[derive(Debug, Default)]
 pub(super) struct LoginState {
     exchange: Option<Box<dyn Login>>,
     /// How many tokens the client has sent.
     tokens: u8,
-    /// Why the client was refused, until the host takes it for its log.
+    /// Why authentication failed. Kept until the host takes it for logging.
     pub(super) refusal: Option<String>,
 }
 
 impl Connection {
-    /// Takes a token. A request without one closes the connection.
+    /// Handles a SASL token. A request without a token closes the connection.
     pub(super) fn log_in(&mut self, xid: i32, mut reader: Reader<'_>, desk: &mut Desk<'_>) {
         let Ok(Some(token)) = reader.buffer() else { return self.close() };
         self.login.tokens += 1;
@@ -36,12 +36,12 @@ impl Connection {
             Ok(Answer::Challenge(challenge)) => self.answer_token(xid, Some(&challenge)),
             Ok(Answer::Accepted(accepted)) => {
                 self.identify(desk.config, Id::new("sasl", accepted.user));
-                // Kerberos has nothing more to say, and Java's client waits for a null.
+                // Kerberos has no final token, and the Java client expects null.
                 let last = Some(&accepted.token[..]).filter(|token| !token.is_empty());
                 self.answer_token(xid, last);
             }
             Err(reason) if self.may_stay(desk.config) => {
-                // Whoever goes on after that will not come to an end.
+                // Any further token exceeds the limit and closes the connection.
                 self.login.tokens = TOKENS_MAX;
                 self.login.refusal = Some(reason.to_string());
                 self.answer_token(xid, None);
@@ -60,8 +60,9 @@ impl Connection {
         config.keeps_failed_logins && !config.auth.demands("sasl")
     }
 
-    /// A server without logins answers each token with null. Some clients (kazoo 2.11) take that for
-    /// the first step, and would go on for ever if their tokens were not counted.
+    /// Replies to a token. A server without SASL replies to every token with null. Some clients
+    /// (kazoo 2.11) treat that as the first step, and would loop indefinitely if their tokens were
+    /// not counted.
     fn answer_token(&mut self, xid: i32, token: Option<&[u8]>) {
         self.reply(Reply::new(xid, Zxid::ZERO, 0), |out| {
             put_buffer(out, token);
@@ -85,5 +86,5 @@ impl Connection {
     }
 }
 
-/// A login takes two tokens of a client by DIGEST-MD5, and three or four by Kerberos.
+/// A client sends two tokens with DIGEST-MD5, and three or four with Kerberos.
 const TOKENS_MAX: u8 = 8;

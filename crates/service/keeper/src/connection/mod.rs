@@ -1,16 +1,16 @@
-//! One client connection: the handshake, requests, replies and events.
+//! One client connection: the handshake, requests, replies and watch events.
 //!
-//! It does no I/O. Two sides use it, never at the same time: its own task gives it frames and takes
-//! the bytes to send ([`Connection::receive`], [`Connection::take_output`]); the member answers
-//! writes and brings events ([`Connection::answer`], [`Connection::notify`]).
+//! A connection does no I/O. It has two users, which never run at the same time. Its own task
+//! passes in frames and takes the bytes to send ([`Connection::receive`],
+//! [`Connection::take_output`]). The member answers writes and delivers events
+//! ([`Connection::answer`], [`Connection::notify`]).
 //!
 //! Guarantees:
-//! - Replies leave in the order of the requests.
+//! - Replies are sent in request order.
 //! - A read runs after the earlier writes of its session, and before the later ones.
-//! - An event leaves before any reply that shows its change. Both go into the same outbox, while
-//!   the tree does not change.
-//! - A linearizable read runs on a tree that has everything that was acknowledged before the read
-//!   came.
+//! - A watch event is sent before any reply that shows its change. Both are appended to the same
+//!   outbox while the tree cannot change.
+//! - A linearizable read sees every write that was acknowledged before the read arrived.
 
 mod gate;
 mod handshake;
@@ -36,26 +36,26 @@ use std::time::Duration;
 use tree::Tree;
 use wire::{Acl, ErrorCode, EventType, Id, ReplyHeader, encode_event, perms};
 
-/// The steps in the life of a connection.
+/// The lifecycle phases of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {
     /// Nothing was received yet.
     Fresh,
-    /// The client has asked for a session. Nothing more is read until it has an answer.
+    /// The client has requested a session. Nothing more is read until the request is answered.
     Establishing {
-        /// Whether the client has said if it accepts a read-only server. Only then the answer says
-        /// whether this is one.
+        /// Whether the connect request had the read-only flag. Only then does the response state
+        /// whether this server is read-only.
         read_only_known: bool,
     },
     /// The session is open, and requests are read.
     Open,
-    /// The client has asked to end the session. What follows is not read.
+    /// The client has requested to close the session. Later input is not read.
     Ending,
-    /// The connection is closed when its output is sent.
+    /// The connection is closed once its output has been sent.
     Closed,
 }
 
-/// What a server offers, or what a client accepts.
+/// The access mode that a server offers or a client accepts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Access {
     /// Reads and writes.
@@ -64,16 +64,16 @@ pub enum Access {
     ReadOnly,
 }
 
-/// The driver's things that a connection works with during one step.
+/// The context that the driver provides to a connection for one step.
 #[allow(missing_debug_implementations)]
 pub struct Desk<'a> {
-    /// The present time.
+    /// The current time.
     pub now: Time,
     /// The settings of the service.
     pub config: &'a Config,
     /// The tree, which does not change during the step.
     pub tree: &'a Tree,
-    /// The watch table. The driver may lock it when it is first asked for.
+    /// The watch table. The driver may lock it lazily, on first access.
     pub watches: &'a mut dyn WatchSource,
     /// Requests that the member must handle are added here.
     pub submissions: &'a mut Submissions,
@@ -81,11 +81,11 @@ pub struct Desk<'a> {
 
 /// Gives access to the watch table.
 pub trait WatchSource {
-    /// The table.
+    /// Returns the watch table.
     fn watches(&mut self) -> &mut Watches;
 
-    /// Where a step counts. It is the table's own block unless the driver has another, which
-    /// nobody waits for.
+    /// The metrics that a step updates. By default these are the watch table's own; a driver can
+    /// provide a separate, uncontended block.
     fn metrics(&mut self) -> &mut Metrics {
         self.watches().metrics()
     }
@@ -106,9 +106,9 @@ pub struct Connection {
     session: SessionId,
     timeout: Duration,
     ids: Ids,
-    /// Its login by SASL.
+    /// The state of SASL authentication.
     login: LoginState,
-    /// How the session wants its reads, as far as it has said so.
+    /// The read level that the session has requested, if any.
     read_level: ReadLevel,
     /// Whether its reads wait until a quorum has confirmed the leader.
     reads_linearizably: bool,
@@ -116,12 +116,13 @@ pub struct Connection {
     gate: Gate,
     /// Replies and events that are not sent yet, as frames.
     outbox: Vec<u8>,
-    /// How much of that may leave. The rest waits with a reply that is not true yet.
+    /// The length of the outbox prefix that may be sent. The rest is held back, starting with a
+    /// reply whose result is not confirmed yet.
     held_from: Option<usize>,
     last_heard: Time,
-    /// The counts that `cons` shows.
+    /// The statistics that `cons` shows.
     pub stats: Stats,
-    /// The counts since the driver last took them.
+    /// The counters accumulated since the driver last took them.
     tally: Tally,
 }
 
@@ -148,7 +149,7 @@ impl Connection {
         }
     }
 
-    /// The number of this connection.
+    /// The id of this connection.
     #[must_use]
     pub fn id(&self) -> ConnectionId {
         self.id
@@ -160,9 +161,9 @@ impl Connection {
         self.remote
     }
 
-    /// Adds an identity that the client has proved to the host, as by the certificate of its TLS
-    /// connection: scheme `x509`, and the subject as Java writes it (RFC 2253). Requests that come
-    /// later have it.
+    /// Adds an identity that the client has proved to the host, for example with its TLS
+    /// certificate: scheme `x509`, and the subject in Java's format (RFC 2253). It applies to all
+    /// later requests.
     pub fn identify(&mut self, config: &Config, id: Id) {
         config.auth.identify(id, Arc::make_mut(&mut self.ids));
     }
@@ -173,25 +174,25 @@ impl Connection {
         self.session
     }
 
-    /// The session time-out that was agreed on; zero while there is no session.
+    /// The negotiated session timeout; zero while there is no session.
     #[must_use]
     pub fn timeout(&self) -> Duration {
         self.timeout
     }
 
-    /// The arrival of the last frame. The session's time-out counts from it.
+    /// When the last frame arrived. The session timeout counts from this time.
     #[must_use]
     pub fn last_heard(&self) -> Time {
         self.last_heard
     }
 
-    /// Takes the client for one that was heard at this time.
+    /// Records activity of the client at this time.
     pub fn hear(&mut self, now: Time) {
         self.last_heard = self.last_heard.max(now);
     }
 
-    /// When the driver must close the connection if nothing comes before: the client has not opened
-    /// a session in time, or is silent for longer than its session allows.
+    /// When the driver must close the connection unless a frame arrives first: the client has not
+    /// opened a session in time, or has been silent for longer than its session timeout.
     #[must_use]
     pub fn idle_deadline(&self, sessionless: Duration) -> Time {
         match self.phase {
@@ -202,20 +203,20 @@ impl Connection {
         }
     }
 
-    /// Whether it has an open session.
+    /// Whether the connection has an open session.
     #[must_use]
     pub fn is_open(&self) -> bool {
         matches!(self.phase, Phase::Open | Phase::Ending)
     }
 
-    /// Whether it must be closed when its output is sent.
+    /// Whether the connection must be closed once its output has been sent.
     #[must_use]
     pub fn is_closed(&self) -> bool {
         self.phase == Phase::Closed
     }
 
-    /// Whether [`Connection::receive`] may be called with another frame. It may not while the
-    /// session is being opened, while too many requests wait, or while the client does not take its
+    /// Whether [`Connection::receive`] may be called with another frame. False while the session is
+    /// being opened, while too many requests are waiting, or while the client is not reading its
     /// replies.
     #[must_use]
     pub fn wants_more(&self) -> bool {
@@ -224,7 +225,7 @@ impl Connection {
             && self.outbox.len() < OUTBOX_PAUSE_BYTES
     }
 
-    /// How many requests have no reply yet.
+    /// The number of requests that have no reply yet.
     #[must_use]
     pub fn outstanding(&self) -> usize {
         self.gate.len()
@@ -236,7 +237,7 @@ impl Connection {
         self.held_from.unwrap_or(self.outbox.len()) > 0
     }
 
-    /// Swaps the bytes to send for `empty`, whose memory is used for what comes next.
+    /// Swaps the bytes to send with `empty`, whose allocation is reused for later output.
     pub fn take_output(&mut self, empty: &mut Vec<u8>) {
         empty.clear();
         std::mem::swap(&mut self.outbox, empty);
@@ -246,27 +247,28 @@ impl Connection {
         }
     }
 
-    /// Keeps everything back that comes from now on, until [`Connection::let_go`].
+    /// Holds back all further output until [`Connection::let_go`].
     pub fn hold(&mut self) {
         self.held_from.get_or_insert(self.outbox.len());
     }
 
-    /// Lets everything leave that was held.
+    /// Releases the output that was held back.
     pub fn let_go(&mut self) {
         self.held_from = None;
     }
 
-    /// Takes the counts since the last call.
+    /// Takes the counters accumulated since the last call.
     pub fn take_tally(&mut self) -> Tally {
         std::mem::take(&mut self.tally)
     }
 
-    /// Why the client could not prove who it is, once, for the server's log.
+    /// Takes the reason why the client's authentication failed, for the server's log.
     pub fn take_refusal(&mut self) -> Option<String> {
         self.login.refusal.take()
     }
 
-    /// Handles one frame, without its length. Only while [`Connection::wants_more`].
+    /// Handles one frame, without its length prefix. Call it only while [`Connection::wants_more`]
+    /// is true.
     pub fn receive(&mut self, frame: &[u8], desk: &mut Desk<'_>) {
         self.last_heard = desk.now;
         self.stats.received += 1;
@@ -278,13 +280,13 @@ impl Connection {
         }
     }
 
-    /// Runs the reads that waited because the client did not take its replies. The driver calls it
-    /// when it has sent the output.
+    /// Runs the reads that were paused because the client was not reading its replies. The driver
+    /// calls this after it has sent the output.
     pub fn resume(&mut self, desk: &mut Desk<'_>) {
         self.drain_gate(desk);
     }
 
-    /// The member's answer to the oldest write that it was given. `write` appends the body of the
+    /// Appends the member's reply to the oldest submitted write. `write` appends the body of the
     /// reply.
     pub fn answer(&mut self, desk: &mut Desk<'_>, reply: Reply, write: impl FnOnce(&mut Vec<u8>)) {
         let Some(submitted) = self.gate.answer() else {
@@ -305,8 +307,8 @@ impl Connection {
         }
     }
 
-    /// Sends a watch event, if the access list `acl` lets this client read the node.
-    #[inline] // thousands may watch one node
+    /// Sends a watch event if `acl` allows this client to read the znode.
+    #[inline] // thousands of clients may watch one znode
     pub fn notify(
         &mut self,
         config: &Config,
@@ -318,15 +320,15 @@ impl Connection {
         if self.is_open() && config.auth.permits(acl, &self.ids, perms::READ) {
             self.event(zxid.0, event, path);
             if self.outbox.len() > OUTBOX_MAX_BYTES {
-                // It takes nothing and will not: its memory goes to those who do.
+                // The client is not reading: free its memory for the other clients.
                 self.outbox.clear();
                 self.close();
             }
         }
     }
 
-    /// Closes the connection when its output is sent. Nothing more is read, and what is held is never
-    /// sent.
+    /// Closes the connection once its output has been sent. Nothing more is read, and output that
+    /// is held back is discarded.
     pub fn close(&mut self) {
         self.phase = Phase::Closed;
         if let Some(from) = self.held_from.take() {
@@ -364,7 +366,7 @@ impl Connection {
         start
     }
 
-    /// Writes the length in front of the frame, and returns it.
+    /// Fills in the frame's length prefix, and returns the length.
     fn end_frame(&mut self, start: usize) -> usize {
         let size = self.outbox.len() - start - FRAME_LENGTH_SIZE;
         let length = i32::try_from(size).expect("a reply is bounded by the tree's node sizes");
@@ -380,37 +382,38 @@ impl Connection {
 pub struct Reply {
     /// The request's xid.
     pub xid: i32,
-    /// The zxid in the header, by which the client knows how much it has seen.
+    /// The zxid in the header, from which the client tracks the last zxid it has seen.
     pub zxid: Zxid,
-    /// The number of an error; 0 for success.
+    /// The error code; 0 for success.
     pub err: i32,
-    /// Whether the connection goes on behind it.
+    /// Whether the connection stays open after the reply.
     pub then: Then,
 }
 
-/// Whether a connection goes on after a reply.
+/// Whether a connection stays open after a reply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Then {
-    /// The next requests are answered.
+    /// The connection continues with the next requests.
     GoOn,
     /// The connection is closed.
     Close,
 }
 
 impl Reply {
-    /// The head of a reply after which the connection goes on.
+    /// The header of a reply after which the connection stays open.
     #[must_use]
     pub fn new(xid: i32, zxid: Zxid, err: i32) -> Reply {
         Reply { xid, zxid, err, then: Then::GoOn }
     }
 }
 
-/// When so many bytes of replies wait to be sent, no more requests are read. It is enough to fill
-/// any socket buffer several times.
+/// Backpressure limit: when this many bytes of replies are waiting to be sent, no more requests are
+/// read. It is enough to fill any socket buffer several times.
 pub const OUTBOX_PAUSE_BYTES: usize = 1 << 20;
-/// When so many bytes of replies and events wait, the connection of a client that does not read
-/// them is closed.
+/// When more than this many bytes of replies and events are waiting to be sent, the connection is
+/// closed, because its client is not reading.
 pub const OUTBOX_MAX_BYTES: usize = 64 << 20;
 const FRAME_LENGTH_SIZE: usize = 4;
-/// Most replies with their length: the first one need not grow step by step.
+/// Enough for most replies with their length prefix, so that the first reply needs no repeated
+/// reallocation.
 const FRAME_SIZE_EXPECTED: usize = 64;

@@ -10,11 +10,12 @@ use wire::{
     CheckVersionRequest, CreateRequest, ErrorCode, MULTI_END, MultiHeader, MultiIter, OpCode,
 };
 
-/// What a multiRead asks for.
+/// The decoded operations of a multiRead.
 enum Asked<'a> {
-    /// The reads, up to one with a null path: ZooKeeper notices only when it runs that.
+    /// Only reads. They run up to the first null path, which ZooKeeper detects only when it reaches
+    /// that read.
     Reads(Vec<(OpCode, Option<Cow<'a, str>>)>),
-    /// Writes, and no reads among them: it notices only when it runs the first.
+    /// Only writes. ZooKeeper detects this only when it runs the first one.
     Writes,
 }
 
@@ -66,7 +67,8 @@ fn put_result(op: OpCode, path: &str, asker: &Asker<'_>, desk: &mut Desk<'_>, ou
     }
 }
 
-/// Reads the whole request: a malformed one has no results, and reads are not mixed with writes.
+/// Decodes the whole request first: a malformed request gets no results, and reads must not be
+/// mixed with writes.
 fn decode(request: Reader<'_>) -> Result<Asked<'_>, Error> {
     let mut ops = MultiIter::new(request);
     let (mut reads, mut writes) = (Vec::new(), false);
@@ -74,7 +76,7 @@ fn decode(request: Reader<'_>) -> Result<Asked<'_>, Error> {
         let r = &mut ops.reader;
         match OpCode::from_number(number) {
             Some(op @ (OpCode::GetData | OpCode::GetChildren)) => {
-                // The watch flag is read and dropped: no watch is set by a multiRead.
+                // The watch flag is ignored: a multiRead sets no watches.
                 reads.push((op, r.string()?));
                 r.bool()?;
             }

@@ -1,22 +1,22 @@
-//! How a session says that it wants linearizable reads: by an `addAuth` with the scheme `reads`.
-//! Every client has this request, and repeats it when it connects again.
+//! A session requests linearizable reads with an `addAuth` of the scheme `reads`. Every client
+//! library has this request, and repeats it after a reconnect.
 //!
-//! The session gets no identity by it, for it proves nothing. Clients repeat their `addAuth`s in
-//! any order, so the strongest wish counts, and cannot be taken back.
+//! The request proves nothing, so it adds no identity. Clients repeat their `addAuth`s in any
+//! order, so the strongest level wins and cannot be lowered again.
 
 use super::{Connection, Desk, Reply};
 use crate::Config;
 use base::Zxid;
 use wire::ErrorCode;
 
-/// How a session wants its reads. The later variants are the greater ones.
+/// The read consistency that a session has requested, ordered from weakest to strongest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum ReadLevel {
-    /// The session has not said it, so the server's configuration decides.
+    /// The session has not chosen a level, so the server's configuration decides.
     Unsaid,
     /// Reads show what this member has applied.
     Local,
-    /// Reads show everything that was acknowledged to any client before they came.
+    /// Reads show every write that was acknowledged to any client before they arrived.
     Linearizable,
 }
 
@@ -29,7 +29,8 @@ impl ReadLevel {
         }
     }
 
-    /// Whether reads have to wait. A server without peers has all that was acknowledged.
+    /// Whether reads must wait for a read index. A standalone server already has every acknowledged
+    /// write.
     pub(super) fn is_linearizable(self, config: &Config) -> bool {
         !config.alone
             && match self {
@@ -41,7 +42,7 @@ impl ReadLevel {
 }
 
 impl Connection {
-    /// The session says how it wants its reads, from here on.
+    /// Handles the `addAuth` that sets the read level for the session's later reads.
     pub(super) fn choose_reads(&mut self, xid: i32, text: &[u8], desk: &Desk<'_>) {
         match ReadLevel::parse(text) {
             Some(level) => {
@@ -59,5 +60,5 @@ impl Connection {
     }
 }
 
-/// The scheme of such an addAuth.
+/// The addAuth scheme that sets the read level.
 pub(super) const READS_SCHEME: &str = "reads";

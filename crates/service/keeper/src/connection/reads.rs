@@ -1,4 +1,4 @@
-//! The reads: run against the tree as it stands, where the connection runs.
+//! Read requests. They run directly in the connection, against the current tree.
 
 use super::{Connection, Desk, Reply};
 use crate::namespaces;
@@ -12,7 +12,7 @@ use wire::{
 };
 
 /// The client of a read: the connection that gets the reply and the watch, the session, and the
-/// identities that the access list is checked for.
+/// identities for the ACL check.
 pub(super) struct Asker<'a> {
     pub(super) connection: ConnectionId,
     pub(super) session: SessionId,
@@ -49,7 +49,7 @@ impl Connection {
         self.stats.served(op, xid, zxid, latency, desk.now);
     }
 
-    /// Sets watches again after a reconnect, and sends the events that the client missed.
+    /// Restores watches after a reconnect, and sends the events that the client missed.
     fn set_watches(&mut self, op: OpCode, mut request: Reader<'_>, desk: &mut Desk<'_>) -> Outcome {
         let request = if op == OpCode::SetWatches2 {
             SetWatchesRequest::decode2(&mut request)
@@ -141,7 +141,7 @@ impl Asker<'_> {
         }
     }
 
-    /// The node, if it exists and the client may read it.
+    /// The znode, if it exists and the client may read it.
     fn readable(&self, path: &str, desk: &Desk<'_>) -> Result<NodeIndex, ErrorCode> {
         let node = desk.tree.find(path).ok_or(ErrorCode::NoNode)?;
         self.may(desk, node, perms::READ)?;
@@ -246,7 +246,7 @@ impl Asker<'_> {
         let PathRequest { path } = decode(request)?;
         let path = path.ok_or(ErrorCode::MarshallingError)?;
         let node = self.readable(&path, desk)?;
-        // Under its other name the root counts as its own descendant, as in ZooKeeper.
+        // When addressed by the empty path, the root counts as its own descendant, as in ZooKeeper.
         put_int(out, count(desk.tree.descendants(node) + usize::from(path.is_empty())));
         Ok(())
     }
@@ -267,7 +267,7 @@ impl Asker<'_> {
         Ok(())
     }
 
-    /// Answers with the path: on a server without peers all that was decided is here.
+    /// Replies with the path. A standalone server already has every committed write.
     fn sync(&self, request: Reader<'_>, out: &mut Vec<u8>) -> Outcome {
         let PathRequest { path } = decode(request)?;
         put_buffer(out, path.as_deref().map(str::as_bytes));
@@ -320,7 +320,8 @@ fn watcher(request: Reader<'_>) -> Result<(std::borrow::Cow<'_, str>, WatcherTyp
     Ok((path, of))
 }
 
-/// Whether a prefix stands for all paths: blank, or the root among blanks and controls.
+/// Whether a prefix matches all paths: it is blank, or `/` surrounded only by spaces and control
+/// characters.
 fn names_all(prefix: &str) -> bool {
     prefix.chars().all(char::is_whitespace) || prefix.trim_matches(|c| c <= ' ') == "/"
 }
@@ -333,7 +334,7 @@ fn count(n: usize) -> i32 {
     i32::try_from(n).unwrap_or(i32::MAX)
 }
 
-/// Bytes of a count or a length.
+/// The size in bytes of an encoded count or length.
 const LENGTH_SIZE: usize = 4;
-/// The zxid of events that are made up for what a client missed.
+/// The zxid of the events that are synthesized for changes that a client missed.
 const REPLAYED: i64 = -1;

@@ -1,4 +1,4 @@
-//! Requests of an open session: told apart here, once.
+//! Dispatches the requests of an open session. This is the only place that classifies them.
 
 use super::read_level::READS_SCHEME;
 use super::{Connection, Desk, Phase, Reply, Then};
@@ -8,22 +8,22 @@ use jute::{Decode, Reader};
 use std::sync::Arc;
 use wire::{AuthPacket, ErrorCode, OpCode, RequestHeader};
 
-/// The way that an operation takes.
+/// How an operation is handled.
 enum Route {
-    /// It is answered at once, ahead of requests that wait.
+    /// Answered immediately, ahead of waiting requests.
     Immediate,
-    /// It is answered from the tree, behind the earlier writes of its session.
+    /// Answered from the tree, after the earlier writes of its session.
     Read,
-    /// As `Read`. Its reply shows nodes, so it is linearizable if the session wants that.
+    /// Like `Read`, but the reply shows znodes, so it is linearizable if the session requests that.
     ReadNodes,
-    /// The member orders it.
+    /// Submitted to the member for ordering.
     Write,
-    /// Clients may not ask for it.
+    /// Not allowed from clients.
     Refused,
 }
 
-/// The way of an operation. On a server without other members a sync is a read, for everything that
-/// was decided is here.
+/// The route of an operation. On a standalone server a sync is a read, because the server has every
+/// committed write.
 fn route(op: OpCode, alone: bool) -> Route {
     match op {
         OpCode::Auth | OpCode::Sasl => Route::Immediate,
@@ -54,8 +54,8 @@ fn route(op: OpCode, alone: bool) -> Route {
         | OpCode::Reconfig
         | OpCode::CloseSession
         | OpCode::Sync => Route::Write,
-        // The last two are the server's own. ZooKeeper takes them from clients, and lets
-        // those delete what they may not, or confuse themselves.
+        // The last two are internal to the server. ZooKeeper accepts them from clients, which can
+        // then delete znodes without permission or confuse their own state.
         OpCode::Error | OpCode::Check | OpCode::CreateSession | OpCode::DeleteContainer => {
             Route::Refused
         }
@@ -105,8 +105,8 @@ impl Connection {
         self.submit(op, xid, body, desk);
     }
 
-    /// An auth packet: answered at arrival, before requests that wait. A malformed one closes the
-    /// connection without a word.
+    /// Handles an auth packet on arrival, ahead of waiting requests. A malformed packet closes the
+    /// connection without a reply.
     fn authenticate(&mut self, xid: i32, mut reader: Reader<'_>, desk: &mut Desk<'_>) {
         let Ok(packet) = AuthPacket::decode(&mut reader) else { return self.close() };
         if packet.scheme.as_deref() == Some(READS_SCHEME) {
@@ -129,7 +129,7 @@ impl Connection {
         }
     }
 
-    /// Answers with an error and closes the connection.
+    /// Replies with an error and closes the connection.
     pub(super) fn refuse(&mut self, xid: i32, zxid: Zxid, err: i32) {
         self.reply(Reply { xid, zxid, err, then: Then::Close }, |_| Ok(()));
         self.close();

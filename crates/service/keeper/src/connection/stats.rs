@@ -1,5 +1,5 @@
-//! What one connection has done, as `cons` and the metrics show it: since it was accepted
-//! ([`Stats`]), and since its driver last asked ([`Tally`]).
+//! Per-connection statistics for `cons` and the metrics: since the connection was accepted
+//! ([`Stats`]), and since the driver last collected them ([`Tally`]).
 
 use super::Reply;
 use base::{Time, Zxid};
@@ -12,9 +12,9 @@ use wire::OpCode;
 pub struct Stats {
     /// When the connection was accepted.
     pub established: Time,
-    /// Frames that came in.
+    /// Frames received.
     pub received: u64,
-    /// Frames that went out.
+    /// Frames sent.
     pub sent: u64,
     /// The operation that was answered last.
     pub last_op: Option<OpCode>,
@@ -32,20 +32,22 @@ pub struct Stats {
     pub writes: Latency,
 }
 
-/// What a connection counts for the metrics of its server. The driver takes it from time to time.
+/// The counters that a connection accumulates for the server's metrics. The driver collects them
+/// periodically.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Tally {
-    /// Frames that came in.
+    /// Frames received.
     pub received: u64,
-    /// Frames that went out.
+    /// Frames sent.
     pub sent: u64,
-    /// Bytes of replies and events without their lengths; connect responses do not count.
+    /// Sizes in bytes of replies and events, without length prefixes. Connect responses are not
+    /// counted.
     pub response_sizes: Sizes,
-    /// Bytes of the events among them.
+    /// Total bytes of watch events.
     pub event_bytes: u64,
-    /// Auth packets that proved nothing.
+    /// Failed authentication attempts.
     pub auth_failures: u64,
-    /// Reads that were answered when they arrived.
+    /// Reads that were answered immediately on arrival.
     pub reads_at_once: u64,
     /// The times from arrival to reply of the reads that had to wait.
     pub reads_waited: Latency,
@@ -54,12 +56,12 @@ pub struct Tally {
 }
 
 impl Tally {
-    /// A write was answered.
+    /// Records an answered write.
     pub(super) fn answered(&mut self, latency: Duration) {
         self.writes.record(latency);
     }
 
-    /// A read was served.
+    /// Records a served read.
     pub(super) fn served(&mut self, latency: Duration) {
         if latency.is_zero() {
             self.reads_at_once += 1;
@@ -69,21 +71,21 @@ impl Tally {
     }
 }
 
-/// The spread of a time, without the single values.
+/// A summary of latencies, without the individual samples.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Latency {
-    /// How many values there were.
+    /// The number of samples.
     pub count: u64,
-    /// Their sum.
+    /// The sum of the samples.
     pub sum: Duration,
-    /// The shortest; zero if there was none.
+    /// The shortest sample; zero if there is none.
     pub min: Duration,
-    /// The longest.
+    /// The longest sample.
     pub max: Duration,
 }
 
 impl Latency {
-    /// Adds one value.
+    /// Adds one sample.
     pub fn record(&mut self, latency: Duration) {
         self.min = if self.count == 0 { latency } else { self.min.min(latency) };
         self.max = self.max.max(latency);
@@ -91,7 +93,7 @@ impl Latency {
         self.count += 1;
     }
 
-    /// Adds all values of another one.
+    /// Adds all samples of another summary.
     pub fn merge(&mut self, other: &Latency) {
         if other.count > 0 {
             self.min = if self.count == 0 { other.min } else { self.min.min(other.min) };
@@ -103,7 +105,7 @@ impl Latency {
 }
 
 impl Stats {
-    /// The counts of a new connection.
+    /// The statistics of a new connection.
     #[must_use]
     pub fn new(now: Time) -> Stats {
         Stats {
@@ -120,24 +122,24 @@ impl Stats {
         }
     }
 
-    /// Sets all counts back (`crst`).
+    /// Resets the statistics (`crst`).
     pub fn reset(&mut self) {
         *self = Stats { last_zxid: Zxid(-1), ..Stats::new(self.established) };
     }
 
-    /// The session was opened by the transaction at `zxid`.
+    /// Records that the transaction at `zxid` opened the session.
     pub(super) fn opened(&mut self, zxid: Zxid, latency: Duration, now: Time) {
         self.writes.record(latency);
         self.note(OpCode::CreateSession, 0, zxid, latency, now);
     }
 
-    /// A write was answered.
+    /// Records an answered write.
     pub(super) fn answered(&mut self, op: OpCode, reply: Reply, latency: Duration, now: Time) {
         self.writes.record(latency);
         self.note(op, reply.xid, reply.zxid, latency, now);
     }
 
-    /// A read was served.
+    /// Records a served read.
     pub(super) fn served(
         &mut self,
         op: OpCode,

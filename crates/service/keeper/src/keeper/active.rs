@@ -1,14 +1,14 @@
-//! The active member: over an engine that orders requests, every member proposes what its own
-//! clients want, and there is no primary.
+//! The active role: with an engine that orders requests, every member proposes its own clients'
+//! requests, and there is no primary.
 //!
-//! What a request does is worked out when it is delivered, here as on all other members
-//! (`requests`). So nothing is checked here that could have changed by then; only this member knows
-//! its connections, its local sessions and the time, and writes what follows from them into the
-//! request.
+//! Every member, including this one, executes a request when it is delivered (`requests`). This
+//! module therefore checks nothing that could change before delivery. Only this member knows its
+//! connections, its local sessions and its clock, so it writes the facts that depend on them into
+//! the request.
 //!
-//! The engine begins a new view whenever a member joins or is lost. What was proposed before and is
-//! not delivered by then never will be, anywhere. So no outcome is unknown: this member proposes it
-//! again, and its clients notice nothing but the delay.
+//! The engine begins a new view whenever a member joins or is lost. An earlier proposal that is not
+//! delivered by then is never delivered on any member. No outcome is therefore unknown: this member
+//! proposes the request again, and its clients notice only a delay.
 
 use super::batch::{Batch, BatchSize};
 use super::heard::Heard;
@@ -34,26 +34,26 @@ use wire::{ErrorCode, Id, OpCode};
 /// The state of a member that proposes requests.
 #[derive(Debug)]
 pub(super) struct Active {
-    /// What its clients wait for.
+    /// The requests that this member's clients are waiting for.
     pub(super) inflight: Inflight,
     /// The requests that are proposed and not delivered, oldest first.
     proposed: VecDeque<Proposed>,
-    /// The mark of the last proposal.
+    /// The context of the last proposal.
     last: Context,
     last_batch: BatchSize,
-    /// Whether the engine has begun a view that this member has not reached yet, since deliveries
-    /// of the one before are still to be applied. Until then it proposes nothing: what it has
-    /// proposed before must come first.
+    /// Whether the engine has begun a view that this member has not reached, because deliveries of
+    /// the previous view are still to be applied. Until then the member proposes nothing, because
+    /// its earlier proposals must be ordered first.
     awaits_view: bool,
-    /// Whether this member ends sessions and deletes nodes that have had their time.
+    /// Whether this member expires sessions and deletes expired znodes.
     keeps_time: bool,
     reaper: Reaper,
-    /// Which clients the member must learn of that does.
+    /// Client activity to report to the member that expires sessions.
     pub(super) heard: Heard,
     pub(super) reports: Reports,
 }
 
-/// A request that is under way.
+/// A request in flight.
 #[derive(Debug)]
 struct Proposed {
     proposal: Proposal,
@@ -62,7 +62,7 @@ struct Proposed {
 }
 
 impl Proposed {
-    /// What the engine gets in the present view.
+    /// The proposal to submit to the engine in the current view.
     fn for_engine(&self, service: &Service) -> Proposal {
         if self.op == OpCode::Reconfig.number() {
             let item = vetted(&service.in_force, &self.proposal.item);
@@ -75,19 +75,19 @@ impl Proposed {
 /// Why this member has proposed a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Cause {
-    /// A client wants it, in the name of this session.
+    /// A client sent it, in this session.
     Client(SessionId),
-    /// A session is to be on this member.
+    /// A session is being opened on this member or moved to it.
     Session,
-    /// A session or a node has had its time.
+    /// A session or a znode has expired.
     Time,
-    /// The tree has no record of settings.
+    /// The tree has no settings record.
     FirstSettings,
-    /// The members of the view want other settings.
+    /// The members of the view are configured with different settings than those in force.
     OtherSettings,
 }
 
-/// What a request is made of, beside its body.
+/// The parts of a request other than its body.
 struct Head<'a> {
     asker: Asker,
     cause: Cause,
@@ -111,14 +111,14 @@ impl Active {
         }
     }
 
-    /// When the time ends something next; `None` if another member sees to that.
+    /// The next expiry deadline; `None` if another member is responsible for expiry.
     pub(super) fn deadline(&self, service: &Service) -> Option<Time> {
         let ends = service.sessions.deadline().into_iter().chain([self.reaper.deadline()]).min();
         ends.filter(|_| self.keeps_time)
     }
 
-    /// Says whether this member sees to what the time brings. One that begins to knows only which of
-    /// its own clients were heard, so every session gets its full time-out.
+    /// Sets whether this member is responsible for expiry. A member that takes over knows only the
+    /// activity of its own clients, so every session's timeout restarts.
     pub(super) fn keep_time(&mut self, service: &mut Service, keeps_time: bool, now: Time) {
         if keeps_time && !self.keeps_time {
             service.sessions.begin_anew(now);
@@ -127,16 +127,16 @@ impl Active {
         self.keeps_time = keeps_time;
     }
 
-    /// The engine has begun a new view. This member reaches it when it has applied everything that
-    /// was delivered before.
+    /// Records that the engine has begun a new view. This member reaches the view when it has
+    /// applied all earlier deliveries.
     pub(super) fn await_view(&mut self, out: &mut Outgoing) {
         self.awaits_view = true;
-        out.proposals.clear(); // they are proposed with all others that are not delivered
+        out.proposals.clear(); // they are retried with all other undelivered proposals
     }
 
-    /// The new view begins here. What was proposed before it and is not delivered is void on all
-    /// members, and is proposed again, in its order; but not for a client that has gone on to another
-    /// member meanwhile.
+    /// Begins the new view. Earlier proposals that were not delivered are void on all members and
+    /// are proposed again in order, except those of clients that have since moved to another
+    /// member.
     pub(super) fn begin_view(&mut self, service: &Service, tree: &Tree, out: &mut Outgoing) {
         self.awaits_view = false;
         let me = service.config.server_id;
@@ -148,7 +148,7 @@ impl Active {
                     tree.session_timeout(session).is_none_or(|timeout| holder(timeout) == me)
                 }
                 Cause::Session | Cause::FirstSettings => true,
-                // The members of the new view may want something else.
+                // The members of the new view may have different settings.
                 Cause::OtherSettings => false,
                 Cause::Time => keeps_time,
             };
@@ -164,13 +164,13 @@ impl Active {
         self.inflight.ask_again(ReadLevel::Linearizable, out);
     }
 
-    /// Finds the client that waits for what was proposed under this mark.
+    /// Finds the client that waits for the proposal with this context.
     pub(super) fn take(&mut self, context: Context, ready: &mut Vec<Ready>) -> Option<Asked> {
         self.proposed.pop_front_if(|request| request.proposal.context == context);
         self.inflight.take(context, ready)
     }
 
-    /// Puts what connections ask for into the order.
+    /// Proposes the connections' submissions.
     pub(super) fn prepare(
         &mut self,
         service: &mut Service,
@@ -242,12 +242,12 @@ impl Active {
             return self.inflight.answer(origin, ErrorCode::ThrottledOp);
         }
         if op == OpCode::Sync {
-            // Lock holders take the answer as proof that the session lives. The next regular report
-            // would be lost with this member.
+            // Lock holders treat the reply as proof that the session is alive. The next periodic
+            // report would be lost if this member failed.
             if let Some(known) = service.sessions.get(session).filter(|_| !self.keeps_time) {
                 put_touch(&mut out.touches, session.0, timeout_ms(known.timeout));
             }
-            // What another member has proposed counts as well, so only the engine knows.
+            // Other members' proposals count too, so only the engine knows the read index.
             return self.inflight.sync(origin, ReadLevel::Linearizable, body, out);
         }
         if let Some(trail) = &mut service.trail {
@@ -257,7 +257,7 @@ impl Active {
             None => Asker::Client,
             Some(Local::Write | Local::Refused) => Asker::LocalClient,
             Some(Local::Upgrade { timeout_ms }) => {
-                let connection = ConnectionId::NONE; // nobody waits for this part
+                let connection = ConnectionId::NONE; // no client waits for this part
                 self.hold(service, session, connection, (timeout_ms, false), moment, batch);
                 Asker::Client
             }
@@ -268,8 +268,8 @@ impl Active {
         if op != OpCode::Reconfig {
             return self.propose(service, &head, moment, batch, |out| out.extend_from_slice(body));
         }
-        // The members as this one knows them: until a change of them is in the order, they are only in
-        // everybody's own configuration file.
+        // Include the membership as this member knows it. Until a reconfiguration is in the log, it
+        // exists only in each member's own configuration file.
         let members = (moment.members)().map(|members| members.last_seen.to_string());
         self.propose(service, &head, moment, batch, |out| {
             put_buffer(out, members.as_deref().map(str::as_bytes));
@@ -294,8 +294,8 @@ impl Active {
         self.finish(service, batch, out);
     }
 
-    /// Opens a session, or has one go on here; the flag says which. It is on this member as soon as
-    /// the request is delivered.
+    /// Proposes to open a session, or to resume one here if `renews` is set. The session belongs to
+    /// this member once the request is delivered.
     fn hold(
         &mut self,
         service: &Service,
@@ -314,8 +314,8 @@ impl Active {
         });
     }
 
-    /// Ends the sessions whose time is up and the nodes that are to go, if that is this member's
-    /// duty.
+    /// Proposes to close expired sessions and delete expired znodes, if this member is responsible
+    /// for expiry.
     pub(super) fn expire(
         &mut self,
         service: &mut Service,
@@ -337,7 +337,7 @@ impl Active {
             service.events.push(Event::SessionExpired { session, timeout_ms });
             let Some(held) = moment.tree.session_timeout(session) else { continue };
             let head = unasked(session, OpCode::CloseSession);
-            // If the client comes back before this is delivered, the session has another one then.
+            // If the client reconnects before this is delivered, `held` no longer matches.
             self.propose(service, &head, moment, &mut batch, |out| put_int(out, held));
         }
         for path in self.reaper.due(moment.tree, service.ages.as_ref(), moment.now, moment.wall) {
@@ -350,8 +350,8 @@ impl Active {
         self.finish(service, batch, out);
     }
 
-    /// Proposes a record of settings, unless one of its kind is in flight. One member proposes a
-    /// change for all.
+    /// Proposes a settings record, unless one of the same kind is in flight. One member proposes a
+    /// change for the whole ensemble.
     pub(super) fn propose_settings(
         &mut self,
         service: &Service,
@@ -374,7 +374,7 @@ impl Active {
         self.finish(service, batch, out);
     }
 
-    /// Appends a request, with all that other members cannot know.
+    /// Appends a request to the batch, with all the facts that other members cannot know.
     fn propose(
         &mut self,
         service: &Service,
@@ -406,8 +406,8 @@ impl Active {
         self.proposed.push_back(Proposed { proposal, cause, op });
     }
 
-    /// Hands the requests of a batch to the engine, unless it has begun a view that this member has
-    /// not reached.
+    /// Passes the requests of a batch to the engine, unless the engine has begun a view that this
+    /// member has not reached.
     fn finish(&mut self, service: &Service, batch: Batch, out: &mut Outgoing) {
         let first = self.proposed.len() - batch.len();
         for (request, made) in self.proposed.range_mut(first..).zip(batch.into_proposals()) {

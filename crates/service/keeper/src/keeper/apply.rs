@@ -1,5 +1,5 @@
-//! Applies what was decided: to the tree, then the watchers are notified, then the client is
-//! answered.
+//! Applies committed transactions: updates the tree, then notifies the watchers, then replies to
+//! the client.
 
 use super::results::{put_multi_results, put_result, put_synced, read_sync};
 use super::{Asked, Keeper, LocalSessions, Outgoing, Ready, Service, Serving, millis};
@@ -12,7 +12,7 @@ use trace::Event;
 use tree::{Change, OpResult, Results, Tree};
 use wire::{ErrorCode, OpCode, Txn, TxnRecord, perms};
 
-/// Everything that changes when a transaction is applied. Nobody else uses it meanwhile.
+/// Exclusive access to everything that changes when a transaction is applied.
 #[allow(missing_debug_implementations)]
 pub struct Section<'a> {
     /// The tree.
@@ -21,20 +21,20 @@ pub struct Section<'a> {
     pub watches: &'a mut Watches,
     /// The connections.
     pub clients: &'a mut dyn Clients,
-    /// Requests that connections make when an answer lets them go on.
+    /// Collects the requests that connections submit when a reply unblocks them.
     pub submissions: &'a mut Submissions,
-    /// Messages and questions that the service has for the engine.
+    /// The service's messages and requests for the engine.
     pub outgoing: &'a mut Outgoing,
-    /// The present time.
+    /// The current time.
     pub now: Time,
 }
 
 impl Keeper {
-    /// Applies the next transaction of the order, notifies the watchers, and answers the client
-    /// that asked for it.
+    /// Applies the next delivered transaction, notifies the watchers, and replies to the client
+    /// that requested it.
     ///
     /// # Panics
-    /// If `item` is not a transaction: the order holds nothing else, so the member must stop.
+    /// If `item` is not a transaction. The log contains nothing else, so the member must stop.
     pub fn apply(&mut self, section: &mut Section<'_>, at: Zxid, item: &[u8]) {
         let record = TxnRecord::decode(item).expect("the order holds transactions only");
         assert_eq!(record.header.zxid, at.0, "a transaction stands where it says it does");
@@ -60,8 +60,8 @@ impl Keeper {
         self.answer_ready(section);
     }
 
-    /// Changes the tree, and notifies the watchers. `is_own` says whether this member has worked out
-    /// the transaction and still knows what it changes.
+    /// Updates the tree and notifies the watchers. `is_own` is true if this member prepared the
+    /// transaction and still has its pending changes.
     pub(super) fn change(
         &mut self,
         section: &mut Section<'_>,
@@ -70,7 +70,7 @@ impl Keeper {
     ) -> Results {
         let at = Zxid(record.header.zxid);
         if !self.service.ready.is_empty() {
-            self.perform_ready(section); // before the change can be seen
+            self.perform_ready(section); // before the change becomes visible
         }
         if self.service.trail.is_some() && matches!(record.txn, Txn::CloseSession { .. }) {
             let session = SessionId(record.header.client_id);
@@ -98,8 +98,8 @@ impl Keeper {
         applied.results
     }
 
-    /// Answers the client that has asked for a transaction. If that ends a session, its connection
-    /// is closed then.
+    /// Replies to the client that requested a transaction. If the transaction ends a session, then
+    /// closes that session's connection.
     pub(super) fn answer_and_end(
         &mut self,
         section: &mut Section<'_>,
@@ -122,8 +122,8 @@ impl Keeper {
         }
     }
 
-    /// Finds the client that waits for this transaction, if it is one of this member. Whatever had
-    /// to be answered before it becomes ready.
+    /// Finds the client that waits for this transaction, if it is connected to this member. Replies
+    /// that must precede it become ready.
     fn take(&mut self, record: &TxnRecord<'_>) -> Option<Asked> {
         let ready = &mut self.service.ready;
         match &mut self.role {
@@ -135,14 +135,14 @@ impl Keeper {
                 let (session, cxid) = (SessionId(record.header.client_id), record.header.cxid);
                 replica.take(session, cxid, &record.txn, ready)
             }
-            Serving::Active(_) // it takes requests, and not transactions
+            Serving::Active(_) // it tracks requests, not transactions
             | Serving::WithoutQuorum { .. }
             | Serving::ReadOnly
             | Serving::Silent => None,
         }
     }
 
-    /// Gives the answers that did not have to be ordered and whose turn has come.
+    /// Sends the replies that needed no ordering and are now due.
     pub fn answer_ready(&mut self, section: &mut Section<'_>) {
         if !self.has_ready() {
             return;
@@ -204,14 +204,14 @@ impl Keeper {
     ) {
         let sessions = &mut self.service.sessions;
         if sessions.get(session).is_none() {
-            // Opened by a replica's client, this one's or another's, or before this was primary.
+            // Opened by a client of any replica, or before this member became primary.
             let place = origin.map_or(Place::default(), |origin| Place::on(origin.connection));
             sessions.track(session, millis(timeout_ms), place, now);
         }
         self.service.events.push(Event::SessionOpened { session, timeout_ms });
     }
 
-    /// Forgets the session; returns the connection that it was on.
+    /// Removes the session, and returns the connection that it was on.
     fn end_session(&mut self, session: SessionId) -> Option<ConnectionId> {
         self.service.events.push(Event::SessionClosed { session });
         if self.service.config.local_sessions != LocalSessions::Off {
@@ -236,7 +236,7 @@ impl Keeper {
                     c.established(session, timeout_ms, Access::Full);
                     c.count_opening(zxid, now);
                 } else {
-                    c.close(); // the id is that of a session whose end is under way
+                    c.close(); // the id belongs to a session that is being closed
                 }
             });
             return;
@@ -247,7 +247,7 @@ impl Keeper {
         }
         let (err, is_multi) = match results {
             Results::One(result) => (result.err, false),
-            // A multi's failure is in its results, never in its header.
+            // A multi reports failure in its results, never in its header.
             Results::Multi(results) => (moved(results), true),
         };
         self.answer(section, origin, zxid, err, &|out| {
@@ -270,10 +270,11 @@ impl Keeper {
         body: &dyn Fn(&mut Vec<u8>),
     ) {
         if origin.connection == ConnectionId::NONE {
-            return; // the member's own, or a replica's
+            return; // an internal request, or one forwarded by a replica
         }
         if err == ErrorCode::SessionMoved.number() {
-            // The client is on another member, and would take this answer for one from there.
+            // The client has moved to another member, and would mistake this for that member's
+            // reply.
             return section.clients.with(origin.connection, &mut |c| c.close());
         }
         let ends = origin.op == OpCode::CloseSession && err == 0;
@@ -317,7 +318,7 @@ fn notify(
     if triggered.is_empty() {
         return;
     }
-    // What anybody may read, all watchers may: thousands need not be asked for it.
+    // If the znode is world-readable, skip the ACL check for what may be thousands of watchers.
     let list = change.acl.filter(|list| !config.auth.permits(Some(list), &[], perms::READ));
     for &connection in triggered {
         clients.with(connection, &mut |c| {
@@ -326,7 +327,8 @@ fn notify(
     }
 }
 
-/// The error of a multi as a whole. There is only one: its session is on another member.
+/// The error of a multi as a whole. The only such error is that its session has moved to another
+/// member.
 fn moved(results: &[OpResult]) -> i32 {
     const MOVED: i32 = ErrorCode::SessionMoved.number();
     if results.iter().any(|result| result.err == MOVED) { MOVED } else { ErrorCode::Ok.number() }

@@ -4,7 +4,7 @@ use base::Zxid;
 use broadcast::{Context, Proposal};
 use bytes::Bytes;
 
-/// The transactions of a batch, one behind the other in one buffer.
+/// The transactions of a batch, concatenated in one buffer.
 #[derive(Default)]
 pub(super) struct Batch {
     pub(super) bytes: Vec<u8>,
@@ -12,8 +12,7 @@ pub(super) struct Batch {
 }
 
 impl Batch {
-    /// An empty batch with room for one like the last, so that its memory need not grow step by
-    /// step.
+    /// An empty batch with capacity for one of the previous size, to avoid repeated reallocation.
     pub(super) fn like(last: BatchSize) -> Batch {
         let BatchSize { bytes, ends } = last;
         Batch { bytes: Vec::with_capacity(bytes), ends: Vec::with_capacity(ends) }
@@ -24,12 +23,12 @@ impl Batch {
         BatchSize { bytes: self.bytes.len().min(bytes), ends: self.ends.len().min(ends) }
     }
 
-    /// How many transactions it has.
+    /// The number of transactions.
     pub(super) fn len(&self) -> usize {
         self.ends.len()
     }
 
-    /// Ends a transaction: everything since the end of the last one belongs to it.
+    /// Ends a transaction, which consists of all bytes appended since the previous one ended.
     pub(super) fn end(&mut self, at: Zxid) {
         self.ends.push((at, self.bytes.len()));
     }
@@ -53,5 +52,5 @@ pub(super) struct BatchSize {
     ends: usize,
 }
 
-/// The most room that is made in advance: a guess must not hold much memory.
+/// The upper limit for preallocation, so that an estimate cannot hold much memory.
 const BATCH_SIZE_EXPECTED_MAX: BatchSize = BatchSize { bytes: 1 << 20, ends: 1 << 12 };

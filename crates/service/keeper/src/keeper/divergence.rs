@@ -1,9 +1,10 @@
-//! Finds out that this member's tree differs from the others', and ends its service.
+//! Detects that this member's tree has diverged from the other members' trees, and stops serving.
 //!
-//! Under a primary every transaction carries the digest that the tree must have after it. Without
-//! one, every request names a recent digest of the member that proposed it. A difference does not say
-//! which of the two is wrong, so each member that sees one proposes a *report* of its own digest at
-//! that position. A member has diverged if a quorum agrees on a digest that it does not have.
+//! With a primary, every transaction carries the digest that the tree must have after it. Without
+//! one, every request carries a recent digest of the member that proposed it. A mismatch does not
+//! show which of the two members is wrong, so each member that sees one proposes a *report* of its
+//! own digest at that position. A member has diverged if a quorum agrees on a digest that differs
+//! from its own.
 
 use super::{Keeper, Moment, Section, Serving};
 use base::{SessionId, WallTime, Zxid};
@@ -16,14 +17,14 @@ use wire::quorum::{Asker, OrderedRequest};
 /// A position, and the digest of some member's tree there.
 type Seen = (i64, u64);
 
-/// What a member knows about differences between its tree and those of others.
+/// A member's record of digest mismatches with other members.
 #[derive(Debug, Default)]
 pub(super) struct Divergence {
-    /// Where this member found that it has diverged.
+    /// The position at which this member detected that it has diverged.
     found_at: Option<Zxid>,
-    /// The last digest that showed no difference. Most requests name the same one.
+    /// The last digest that showed no mismatch. Most requests carry the same one.
     checked: Seen,
-    /// Digests that this member does not have, with the members that have named them.
+    /// Digests that differ from this member's, each with the members that reported it.
     dissent: BTreeMap<Seen, BTreeSet<u8>>,
     /// The entry of `dissent` that has grown since [`Keeper::check_dissent`].
     grown: Option<Seen>,
@@ -32,16 +33,16 @@ pub(super) struct Divergence {
 }
 
 impl Keeper {
-    /// The position at which this member found that its tree differs from the others'. From then on
-    /// it must be given no transaction and no role.
+    /// The position at which this member detected that its tree has diverged. From then on the
+    /// caller must give it no transaction and no role.
     #[must_use]
     #[inline]
     pub fn diverged_at(&self) -> Option<Zxid> {
         self.service.divergence.found_at
     }
 
-    /// To be called when a member has caught up under a primary, before it gets its role. Returns
-    /// whether it may serve its tree.
+    /// Returns whether the member may serve its tree. Call it when a member has caught up with a
+    /// primary, before it gets its role.
     pub fn verify_tree(&mut self, section: &mut Section<'_>) -> bool {
         if !self.service.config.alone {
             section.tree.expect_exact();
@@ -49,8 +50,8 @@ impl Keeper {
         !self.stops_if_disputed(section)
     }
 
-    /// Stops serving if the last transaction has shown a difference; returns whether it has. A
-    /// standalone server only counts that, since no other copy could take its place.
+    /// Stops serving if the last transaction revealed a digest mismatch, and returns whether it
+    /// stopped. A standalone server only counts the mismatch, since no other copy could replace it.
     #[inline]
     pub(super) fn stops_if_disputed(&mut self, section: &mut Section<'_>) -> bool {
         let stops = section.tree.is_disputed() && !self.service.config.alone;
@@ -60,8 +61,8 @@ impl Keeper {
         stops
     }
 
-    /// To be called after each request: stops serving if the members that contradict this one are a
-    /// quorum. They are given by the last 8 bits of their ids.
+    /// Stops serving if a quorum of members contradicts this member's digest. Call it after each
+    /// request. Members are identified by the low 8 bits of their ids.
     #[inline]
     pub fn check_dissent(
         &mut self,
@@ -76,7 +77,7 @@ impl Keeper {
         }
     }
 
-    /// Compares the digest that a request names with this member's.
+    /// Compares the digest in a request with this member's.
     #[inline]
     pub(super) fn compare_digest(
         &mut self,
@@ -121,7 +122,7 @@ impl Keeper {
         }
     }
 
-    /// Stops serving, because the tree differs from the others' at `at`.
+    /// Stops serving, because the tree differs from the other members' trees at `at`.
     #[cold]
     pub fn diverge(&mut self, section: &mut Section<'_>, at: Zxid) {
         self.service.divergence.found_at = Some(at);
@@ -131,8 +132,8 @@ impl Keeper {
     }
 }
 
-/// The digest in a report. A report has the form of the end of a session that does not exist, so as
-/// a transaction it is an error, also for members of releases that know no reports.
+/// The digest in a report. A report is encoded as the closing of a nonexistent session, so it
+/// yields an error transaction, even on releases that do not know reports.
 #[inline]
 fn read_report(request: &OrderedRequest<'_>) -> Option<Seen> {
     let is_report = request.session_id == SessionId::NONE.0
@@ -145,5 +146,6 @@ fn read_report(request: &OrderedRequest<'_>) -> Option<Seen> {
     Some((body.long().ok()?, body.long().ok()?.cast_unsigned()))
 }
 
-/// How many differing digests are remembered. The reports for one arrive within a few rounds.
+/// The maximum number of differing digests to remember. The reports for one digest arrive within a
+/// few rounds.
 const DISSENT_MAX: usize = 64;

@@ -1,4 +1,4 @@
-//! Which clients a member has heard: it reports that to the one that ends sessions.
+//! Tracks client activity on this member, and reports it to the member that expires sessions.
 
 use super::timeout_ms;
 use crate::Clients;
@@ -8,25 +8,27 @@ use bytes::Bytes;
 use std::time::Duration;
 use wire::quorum::put_touch;
 
-/// The sessions whose clients were heard since the last report.
+/// The sessions that were active since the last report.
 #[derive(Debug, Default)]
 pub(super) struct Heard {
-    /// The time of the last report. The next one names those that were heard since.
+    /// The time of the last report. The next report lists the sessions that were active since then.
     told: Time,
-    /// Sessions that were heard since then and have no connection any more, with their time-outs.
+    /// Sessions that were active since the last report and have lost their connection, with their
+    /// timeouts.
     left: Vec<(SessionId, Duration)>,
 }
 
 impl Heard {
-    /// The session has lost its connection, on which it was last heard at `last_heard`.
+    /// Records that the session has lost its connection, on which it was last active at
+    /// `last_heard`.
     pub(super) fn left(&mut self, session: SessionId, timeout: Duration, last_heard: Time) {
         if last_heard >= self.told {
             self.left.push((session, timeout));
         }
     }
 
-    /// The sessions whose clients were heard since the last call, with their time-outs. Local
-    /// sessions are not among them, since no other member knows them.
+    /// The sessions that were active since the last call, with their timeouts. Local sessions are
+    /// omitted, since no other member knows them.
     pub(super) fn report(
         &mut self,
         locals: &Expiry,
@@ -37,7 +39,7 @@ impl Heard {
         for (session, timeout) in self.left.drain(..) {
             put_touch(&mut touches, session.0, timeout_ms(timeout));
         }
-        // A client that is heard at this very moment may be reported twice, but is never left out.
+        // A client that is active at exactly this time may be reported twice, but is never omitted.
         let since = std::mem::replace(&mut self.told, now);
         clients.look_at_all(&mut |connection| {
             let session = connection.session();

@@ -1,10 +1,11 @@
-//! Which settings are in force where members execute requests, and when they change.
+//! Tracks the settings in force when every member executes requests, and changes them.
 //!
-//! The first entry of settings records those that the ensemble has had from its beginning. After that,
-//! the member that expires sessions proposes a change when the files of all members of a view agree
-//! on other settings. It looks at them when a view begins, and when the engine learns more of them.
+//! The first settings entry records the ensemble's original settings. After that, the member that
+//! expires sessions proposes a change when the configuration files of all members of a view agree
+//! on different settings. It checks the files when a view begins, and when the engine learns more
+//! about them.
 //!
-//! Invariant: between two entries of settings, every member executes requests under the same ones.
+//! Invariant: between two settings entries, every member executes requests under the same settings.
 
 use super::{Keeper, Moment, Outgoing, Serving};
 use crate::settings::{DIGEST, RECONFIG};
@@ -15,11 +16,11 @@ use std::sync::Arc;
 use trace::Level;
 use tree::Tree;
 
-/// The members of a view, each with the [`Config::rules`] of its file if they are known. Empty if the
-/// engine does not say who they are.
+/// The members of a view, each with the [`Config::rules`] of its configuration file if known. Empty
+/// if the engine does not report its members.
 pub type Files = BTreeMap<NodeId, Option<Vec<String>>>;
 
-/// The settings in force, and what the members want.
+/// The settings in force, and the settings in the members' files.
 #[derive(Debug)]
 pub(super) struct InForce {
     /// This member's configuration, with the settings in force in place of those of its file.
@@ -32,7 +33,7 @@ pub(super) struct InForce {
     needs_review: bool,
     /// The last warning, so that it is not repeated in each view.
     warned: Option<String>,
-    /// The latest message of each level that the host has not taken.
+    /// The latest notice of each log level that the host has not taken yet.
     notices: BTreeMap<Level, String>,
 }
 
@@ -58,7 +59,8 @@ impl InForce {
         self.needs_review = true;
     }
 
-    /// Whether a client may change the members. A member whose file disables that would not follow.
+    /// Whether clients may reconfigure the ensemble. A member whose file disables reconfiguration
+    /// would not follow the change.
     pub(super) fn allows_reconfig(&self) -> bool {
         let disabled = format!("{RECONFIG}=false");
         let mut files = self.files.iter().flat_map(|files| files.values().flatten());
@@ -67,8 +69,8 @@ impl InForce {
 }
 
 impl Keeper {
-    /// Puts the settings of a tree into force. Call it when the member starts and when its tree is
-    /// replaced. `origin` counts if the tree has no record of settings.
+    /// Puts the settings recorded in a tree into force. Call it when the member starts and when its
+    /// tree is replaced. `origin` applies if the tree has no settings record.
     pub fn load_settings(&mut self, tree: &mut Tree, origin: &[String]) {
         let recorded = Recorded::of_lines(tree.settings());
         let rules = recorded.as_ref().map_or(origin, Recorded::current);
@@ -95,8 +97,8 @@ impl Keeper {
         self.service.in_force.unknown.as_deref()
     }
 
-    /// Names the members of the view that [`Keeper::become_active`] has begun or is about to begin;
-    /// `None` if the engine has left that view already.
+    /// Sets the members of the view that [`Keeper::become_active`] has begun or is about to begin;
+    /// `None` if the engine has already left that view.
     pub fn set_files(&mut self, files: Option<Files>) {
         (self.service.in_force.files, self.service.in_force.needs_review) = (files, true);
     }
@@ -107,7 +109,7 @@ impl Keeper {
         self.service.in_force.needs_review
     }
 
-    /// Proposes the entries of settings that are due, and warns of settings that are not in force.
+    /// Proposes any settings entries that are due, and warns about settings that are not in force.
     /// Returns whether the members of this view are changing the settings.
     pub fn review_settings(
         &mut self,
@@ -123,7 +125,7 @@ impl Keeper {
         let recorded = Recorded::of_lines(tree.settings());
         let origin = recorded.as_ref().map_or(rules, |recorded| &recorded.origin).clone();
         if recorded.is_none() {
-            // Ahead of this member's first request, so that no request of it lacks a record.
+            // Precedes this member's first request, so that all its requests follow a record.
             let first = Recorded { origin: origin.clone(), changed: None };
             active.propose_settings(service, &first, moment, out);
         }
@@ -163,7 +165,8 @@ impl Keeper {
         }
     }
 
-    /// Applies an entry of settings. Several members may propose the first record; one counts.
+    /// Applies a settings entry. Several members may propose the initial record; only the first
+    /// takes effect.
     #[cold]
     pub(super) fn apply_settings(&mut self, tree: &mut Tree, body: &[u8]) {
         let in_force = &mut self.service.in_force;

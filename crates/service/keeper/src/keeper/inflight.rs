@@ -1,9 +1,9 @@
-//! What a member's own clients wait for, where that member itself proposes their writes.
+//! The in-flight requests of a member that proposes its clients' writes itself.
 //!
-//! One queue holds it, in the order in which it was prepared; what others have asked for is there
-//! as well, without a client to answer. Beside it are syncs and linearizable reads, which wait for
-//! the engine to say what they must see.
-//! Invariant: whatever stands ahead of a write in the queue is answered before that is applied.
+//! One queue holds the requests in the order in which they were prepared. It also holds requests
+//! from other sources, which have no client to reply to. Syncs and linearizable reads are tracked
+//! separately, and wait for the engine to report a read index.
+//! Invariant: every request ahead of a write in the queue is answered before that write is applied.
 
 use super::outgoing::Outgoing;
 use super::reads::Reads;
@@ -18,11 +18,11 @@ use wire::ErrorCode;
 #[derive(Debug)]
 pub(super) struct Inflight {
     entries: VecDeque<Entry>,
-    /// Syncs, and questions of replicas.
+    /// Syncs, and read index requests from replicas.
     pub(super) syncs: Syncs,
-    /// Linearizable reads of own clients.
+    /// Linearizable reads of this member's clients.
     pub(super) reads: Reads,
-    /// The number of the last question to the engine on their behalf.
+    /// The context of the last read index request for those reads.
     round: Context,
     /// The last zxid that is applied.
     applied: Zxid,
@@ -31,11 +31,12 @@ pub(super) struct Inflight {
 /// A request that was prepared and is not answered.
 #[derive(Debug)]
 enum Entry {
-    /// It waits until what was proposed under this mark is applied.
+    /// Waits until the proposal with this context is applied.
     Proposed { context: Context, origin: Asked },
-    /// It has no entry in the order, and waits until all before it are answered.
+    /// Has no log entry, and waits until all earlier requests are answered.
     Answer { origin: Asked, err: i32 },
-    /// The oldest sync of an own client. It also waits for what [`Syncs`] keeps.
+    /// The oldest sync of a client of this member. It also waits for the condition that [`Syncs`]
+    /// tracks.
     Sync { origin: Asked },
 }
 
@@ -60,7 +61,8 @@ impl Inflight {
         self.applied
     }
 
-    /// Gives up everything under way: its outcome is unknown.
+    /// Abandons all requests in flight and closes their connections, because their outcome is
+    /// unknown.
     pub(super) fn abandon(&mut self, ready: &mut Vec<Ready>) {
         ready.extend(self.entries.drain(..).map(|entry| {
             let (Entry::Proposed { origin, .. }
@@ -70,18 +72,18 @@ impl Inflight {
         }));
     }
 
-    /// A request was proposed under this mark.
+    /// Records a request that was proposed with this context.
     pub(super) fn proposed(&mut self, context: Context, origin: Asked) {
         self.entries.push_back(Entry::Proposed { context, origin });
     }
 
-    /// A request needs no place in the order. It is answered in its turn.
+    /// Queues the reply to a request that needs no log entry. It is sent in request order.
     pub(super) fn answer(&mut self, origin: Asked, err: ErrorCode) {
         self.entries.push_back(Entry::Answer { origin, err: err.number() });
     }
 
-    /// A sync of an own client. It is answered when all before it are, and this member has applied
-    /// what the engine says it must see.
+    /// Queues a sync of a client of this member. It is answered when all earlier requests are
+    /// answered and this member has applied the engine's read index.
     pub(super) fn sync(
         &mut self,
         origin: Asked,
@@ -93,8 +95,8 @@ impl Inflight {
         self.entries.push_back(Entry::Sync { origin });
     }
 
-    /// Answers what was proposed under these marks with an error, each in its turn: it is not in
-    /// the order, and is not to get there any more.
+    /// Fails the proposals with these contexts, each in request order. They are not in the log and
+    /// will not be proposed again.
     pub(super) fn refuse(&mut self, refused: &BTreeSet<Context>, err: ErrorCode) {
         for entry in &mut self.entries {
             if let Entry::Proposed { context, origin } = entry
@@ -105,8 +107,8 @@ impl Inflight {
         }
     }
 
-    /// Asks the engine what the waiting linearizable reads must see, unless a question is under
-    /// way.
+    /// Requests a read index from the engine for the waiting linearizable reads, unless a request
+    /// is already in flight.
     pub(super) fn begin_round(&mut self, out: &mut Outgoing) {
         if self.reads.begin() {
             self.ask_for_reads(out);
@@ -118,7 +120,7 @@ impl Inflight {
         out.reads.push((self.round, ReadLevel::Linearizable));
     }
 
-    /// Asks the engine again whatever it has not answered: it has forgotten the questions.
+    /// Repeats all unanswered read index requests, because the engine has dropped them.
     pub(super) fn ask_again(&mut self, level: ReadLevel, out: &mut Outgoing) {
         self.syncs.ask_again(level, out);
         if self.reads.is_under_way() {
@@ -126,7 +128,7 @@ impl Inflight {
         }
     }
 
-    /// The engine's answer to a question about reads or a sync.
+    /// Handles the engine's read index for linearizable reads or a sync.
     pub(super) fn must_see(&mut self, context: Context, at_least: Zxid, out: &mut Outgoing) {
         if context == self.round && self.reads.is_under_way() {
             self.reads.answer(at_least);
@@ -136,8 +138,8 @@ impl Inflight {
         }
     }
 
-    /// Finds the client that waits for what was proposed under this mark. Requests before it that
-    /// are not in the order can be answered now.
+    /// Finds the client that waits for the proposal with this context. Earlier requests that have
+    /// no log entry become ready.
     pub(super) fn take(&mut self, context: Context, ready: &mut Vec<Ready>) -> Option<Asked> {
         match self.entries.front() {
             Some(Entry::Proposed { context: proposed, origin }) if *proposed == context => {
@@ -169,12 +171,12 @@ impl Inflight {
         }
     }
 
-    /// Everything up to this zxid is in the tree.
+    /// Records that all transactions up to this zxid are in the tree.
     pub(super) fn applied(&mut self, at: Zxid) {
         self.applied = at;
     }
 
-    /// Whether an answer waits for nothing any more.
+    /// Whether any reply is ready to be sent.
     pub(super) fn has_ready(&self) -> bool {
         self.syncs.has_links_ready(self.applied)
             || self.reads.is_ready(self.applied)
@@ -185,8 +187,7 @@ impl Inflight {
             }
     }
 
-    /// Gives the answers that wait for nothing any more, and tells replicas which of their syncs
-    /// are done.
+    /// Releases the replies that are ready, and notifies replicas of their completed syncs.
     pub(super) fn release(&mut self, ready: &mut Vec<Ready>, out: &mut Outgoing) {
         while self.has_ready() {
             self.syncs.answer_links(self.applied, out);

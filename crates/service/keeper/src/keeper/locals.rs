@@ -1,10 +1,10 @@
-//! Local sessions: this member alone knows them, and opens, renews and ends them without the
-//! others. Their writes are ordered like all others.
+//! Local sessions: only this member knows them, and it opens, renews and closes them without the
+//! other members. Their writes are ordered like all other writes.
 //!
-//! One that creates an ephemeral node is upgraded: a transaction ahead of that node makes it known
-//! to all members. A member that leaves its role forgets its local sessions. Invariant: a session
-//! is local or known to all members, never both. Source: ZooKeeper's `UpgradeableSessionTracker`
-//! and `QuorumZooKeeperServer`.
+//! A local session that creates an ephemeral znode is upgraded: a transaction ahead of the create
+//! makes it global. A member that leaves its role drops its local sessions.
+//! Invariant: a session is either local or global, never both.
+//! Source: ZooKeeper's `UpgradeableSessionTracker` and `QuorumZooKeeperServer`.
 
 use super::{LocalSessions, Ready, Service, millis};
 use crate::Clients;
@@ -20,23 +20,23 @@ use wire::{ErrorCode, OpCode};
 /// Whether the requests of a session are accepted.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Admission {
-    /// For requests other than creating an ephemeral node.
+    /// For all requests except creating an ephemeral znode.
     pub(super) any: Result<(), ErrorCode>,
-    /// For creating an ephemeral node, which needs a session that all members know.
+    /// For creating an ephemeral znode, which needs a global session.
     pub(super) ephemeral: Result<(), ErrorCode>,
 }
 
-/// The treatment of a write of a local session, which other members do not know.
+/// How a write of a local session is handled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Local {
-    /// It is ordered like every write.
+    /// The write is ordered like any other.
     Write,
-    /// It is ordered behind a transaction that makes the session known to all members, with this
-    /// time-out in ms.
+    /// The write is ordered after a transaction that makes the session global, with this timeout in
+    /// ms.
     Upgrade { timeout_ms: i32 },
-    /// It creates an ephemeral node, which this session may not have.
+    /// The write creates an ephemeral znode, which this session may not own.
     Refused,
-    /// It ends the session. No other member needs to know.
+    /// The write closes the session. No other member needs to know.
     Closed,
 }
 
@@ -75,7 +75,7 @@ impl Service {
         self.ready.push(Ready::Established { connection, session, timeout_ms });
     }
 
-    /// What happens to this write, if its session is local; `None` if it is not.
+    /// Decides how to handle a write of a local session; `None` if the session is not local.
     pub(super) fn local_write(
         &mut self,
         session: SessionId,
@@ -103,14 +103,14 @@ impl Service {
         Some(Local::Upgrade { timeout_ms: super::timeout_ms(liveness.timeout) })
     }
 
-    /// A local session is over.
+    /// Closes a local session.
     pub(super) fn close_local(&mut self, session: SessionId) {
         if self.locals.remove(session).is_some() {
             self.events.push(Event::SessionClosed { session });
         }
     }
 
-    /// Ends the local sessions whose time is up, and closes their connections.
+    /// Ends the expired local sessions, and closes their connections.
     pub(super) fn expire_locals(&mut self, now: Time, clients: &mut dyn Clients) {
         for (session, timeout) in self.locals.expired(now, |c| clients.last_heard(c)) {
             let timeout_ms = u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX);
@@ -121,8 +121,8 @@ impl Service {
         }
     }
 
-    /// A connection is gone. If all members know its session, and it is on no other connection,
-    /// returns how long the session may be silent.
+    /// Handles a closed connection. If its session is global and has no other connection, returns
+    /// the session timeout.
     pub(super) fn detach(
         &mut self,
         session: SessionId,
@@ -136,7 +136,7 @@ impl Service {
         self.sessions.detach(session, connection, last_heard).map(|liveness| liveness.timeout)
     }
 
-    /// Whether the primary accepts requests of this session from there.
+    /// Whether the primary accepts this session's requests from `owner`.
     pub(super) fn admit(&mut self, session: SessionId, owner: Owner) -> Admission {
         let known = self.sessions.check(session, owner);
         if known == Err(ErrorCode::SessionExpired)
@@ -147,9 +147,9 @@ impl Service {
         Admission { any: known, ephemeral: known }
     }
 
-    /// As `admit`, for a session that is not known to all members. It may be local, here or on the
-    /// replica that names it. A replica checks its own local sessions; only this member can know
-    /// that one has moved here and has ended.
+    /// Like `admit`, for a session that is not global. It may be local to this member or to the
+    /// replica that sent the request. A replica checks its own local sessions, but only this member
+    /// can know that a session has moved here and ended.
     #[cold]
     fn admit_local(&mut self, session: SessionId, owner: Owner) -> Admission {
         let expired = Err(ErrorCode::SessionExpired);
@@ -168,9 +168,9 @@ impl Service {
     }
 }
 
-/// The sessions that all members have known and that have ended last. A request in the name of such
-/// a session that is still on its way from a replica must not pass for one of a local session
-/// there. Deviation: ZooKeeper accepts it.
+/// The global sessions that ended most recently. A request of such a session that is still in
+/// flight from a replica must not be mistaken for a request of a session local to that replica.
+/// Deviation: ZooKeeper accepts such a request.
 #[derive(Debug, Default)]
 pub(super) struct Ended {
     ids: FxHashSet<SessionId>,
@@ -194,11 +194,11 @@ impl Ended {
     }
 }
 
-/// How many such sessions are remembered: more than can end while a request is on its way between
+/// The number of ended sessions to remember: more than can end while a request is in flight between
 /// members.
 const ENDED_MAX: usize = 1 << 14;
 
-/// The member that gave the session its id.
+/// The member that assigned the session's id.
 fn server_of(session: SessionId) -> u8 {
     let [server, ..] = session.0.to_be_bytes();
     server

@@ -1,10 +1,10 @@
-//! Messages between the services of members, as ZooKeeper's packets: what replicas forward to the
-//! primary, and what the primary writes back.
+//! Messages between the services of members, in ZooKeeper's packet format: the requests that
+//! replicas forward to the primary, and the primary's responses.
 //!
-//! A forwarded request is prepared like one of an own client, with the identities that the message
-//! names, but no client here waits for it. No client can make a replica send a message that is
-//! wrong. So that is the other member's fault, and its connection is closed. Source: ZooKeeper's
-//! `LearnerHandler`, `Leader` and `Follower`.
+//! A forwarded request is prepared like one from a directly connected client, with the identities
+//! in the message, but no client on the primary waits for it. No client can make a replica send an
+//! invalid message, so an invalid message is the sender's fault, and its link is closed.
+//! Source: ZooKeeper's `LearnerHandler`, `Leader` and `Follower`.
 
 use super::batch::Batch;
 use super::outgoing::{BadLetter, Outgoing};
@@ -25,25 +25,26 @@ use wire::quorum::{
 };
 use wire::{ErrorCode, OpCode};
 
-/// A message of a replica's service, as the primary gets it.
+/// A message from a replica's service, as the primary receives it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Message {
-    /// The connection that it came on.
+    /// The link on which it arrived.
     pub from: LinkId,
-    /// The replica that has sent it.
+    /// The replica that sent it.
     pub node: NodeId,
     /// One packet.
     pub bytes: Bytes,
 }
 
 impl Keeper {
-    /// Handles messages of replicas, in order. Only a primary may be given any
-    /// ([`Keeper::is_primary`]). After a bad message the others of that connection are ignored.
+    /// Handles messages from replicas, in order. Call it only on a primary
+    /// ([`Keeper::is_primary`]). After an invalid message, the remaining messages from that link
+    /// are ignored.
     ///
-    /// What a replica has sent behind a sync waits until the sync is answered ([`Keeper::freed`]).
-    /// ZooKeeper's replicas take the answers to writes and syncs only in the order in which they
-    /// were forwarded: a write that is decided before the answer to the sync has left would hold up
-    /// all others for ever.
+    /// Messages that a replica sent after a sync are held until the sync is answered
+    /// ([`Keeper::freed`]). ZooKeeper's replicas accept the results of writes and syncs only in the
+    /// order in which they forwarded them. A write that commits before the sync response is sent
+    /// would block all later requests permanently.
     pub fn forwarded(
         &mut self,
         tree: &Tree,
@@ -72,15 +73,15 @@ impl Keeper {
         primary.finish(batch, out);
     }
 
-    /// Messages that waited behind a sync which is answered now. They must be given to
-    /// [`Keeper::forwarded`] before all that came later.
+    /// Takes the messages that were held for a sync that is now answered. The caller must pass them
+    /// to [`Keeper::forwarded`] before any messages that arrived later.
     pub fn freed(&mut self) -> Vec<Message> {
         let Serving::Primary(primary) = &mut self.role else { return Vec::new() };
         let Primary { held, inflight, .. } = &mut **primary;
         held.extract_if(.., |message| !inflight.syncs.is_asked_by(message.from)).collect()
     }
 
-    /// Notes the sessions whose clients a replica has heard ([`Keeper::heartbeat`]).
+    /// Records the session activity that a replica reports ([`Keeper::heartbeat`]).
     pub fn heard(&mut self, from: LinkId, touches: &[u8], now: Time, out: &mut Outgoing) {
         if !matches!(self.role, Serving::Primary(_) | Serving::Active(_)) {
             return;
@@ -93,8 +94,8 @@ impl Keeper {
         }
     }
 
-    /// The connection to a replica is gone. The sessions of its clients live on until they expire,
-    /// for the clients may go to any member.
+    /// Handles the loss of the link to a replica. Its clients' sessions stay alive until they
+    /// expire, because the clients may reconnect to any member.
     pub fn link_lost(&mut self, link: LinkId) {
         if let Serving::Primary(primary) = &mut self.role {
             primary.inflight.syncs.forget(link);
@@ -102,8 +103,8 @@ impl Keeper {
         }
     }
 
-    /// Handles a message from the primary. Everything that was delivered before it must be applied:
-    /// the message may rest on it.
+    /// Handles a message from the primary. All earlier deliveries must be applied first, because
+    /// the message may depend on them.
     pub fn answered(&mut self, section: &mut Section<'_>, message: &[u8]) {
         let Serving::Replica(replica) = &mut self.role else { return };
         if let Err(BadLetter(reason)) = replica.answered(&mut self.service, message, section) {
@@ -112,8 +113,8 @@ impl Keeper {
         self.answer_ready(section);
     }
 
-    /// The engine has answered a question in [`Outgoing::reads`]: the read may run when `at_least`
-    /// is applied, which may still be to come.
+    /// Handles the engine's response to a request in [`Outgoing::reads`]. The read may run once
+    /// `at_least` is applied, which may not have happened yet.
     pub fn read_ready(&mut self, section: &mut Section<'_>, context: Context, at_least: Zxid) {
         let Some(inflight) = self.role.inflight() else { return };
         inflight.must_see(context, at_least, section.outgoing);
@@ -136,8 +137,8 @@ impl Primary {
         match packet.kind() {
             Some(PacketKind::Request) => {
                 let request = ForwardedRequest::decode(&mut data)?;
-                // One that its observer master passed on would not know the answer. Like any
-                // failed write the question is answered through the order, which is seen by all.
+                // A request relayed by an observer master cannot be answered directly. It is
+                // answered through the log like any failed write, which all members see.
                 if let Some(question) = Question::of(&request, packet.auth_ids.as_ref())
                     && question.is_of(message.node)
                 {
@@ -173,7 +174,7 @@ impl Primary {
             return Err(BadLetter("a request without a session"));
         }
         let op = OpCode::from_number(op).ok_or(BadLetter("an operation that does not exist"))?;
-        // Recipes take the answer to a sync as proof that the session's timeout has begun anew, and
+        // Recipes treat the reply to a sync as proof that the session timeout has restarted, and
         // the replica may crash before its next heartbeat reports the client.
         if op == OpCode::Sync {
             service.sessions.hear(session, moment.now);
@@ -190,20 +191,20 @@ impl Primary {
             | OpCode::Multi
             | OpCode::Reconfig
             | OpCode::CloseSession
-            // ZooKeeper's replicas let clients ask for these two, which fails here.
+            // ZooKeeper's replicas forward these two from clients. They fail here.
             | OpCode::Check
             | OpCode::DeleteContainer => {
                 self.propose(service, head, ids, moment, batch, |p, out| p.write(op, body, out));
                 if op == OpCode::CloseSession {
-                    service.sessions.set_closing(session); // from here on it takes nothing
+                    service.sessions.set_closing(session); // reject its later requests
                 }
             }
             OpCode::CreateSession => {
                 let timeout_ms = Reader::new(body).int()?;
                 self.create_session(service, from, head, timeout_ms, moment, batch);
             }
-            // A client that has moved on learns that from its replica, which sees no more of its
-            // session's writes.
+            // A client that has moved finds out from its replica, which sees no further writes of
+            // the session.
             OpCode::Sync => out.reads.push(self.inflight.syncs.of_link(ReadLevel::Proposed, from)),
             OpCode::Error
             | OpCode::Exists
@@ -227,8 +228,8 @@ impl Primary {
         Ok(())
     }
 
-    /// Opens a session that a replica has named. If it exists already, and is not ending, it moves
-    /// to that replica.
+    /// Opens a session with the id that a replica has chosen. If the session already exists and is
+    /// not closing, it moves to that replica.
     fn create_session(
         &mut self,
         service: &mut Service,
@@ -253,7 +254,7 @@ impl Primary {
     }
 }
 
-/// A client of a replica wants to go on with its session. It may, if the session lives.
+/// Handles a replica's request to resume a client's session. It succeeds if the session is alive.
 fn revalidate(service: &mut Service, from: LinkId, question: Revalidate, now: Time) -> Bytes {
     let Revalidate { session_id, timeout_ms } = question;
     let session = SessionId(session_id);
@@ -269,7 +270,7 @@ fn revalidate(service: &mut Service, from: LinkId, question: Revalidate, now: Ti
     Bytes::from(message)
 }
 
-/// The session is on a replica from now on. If it has a connection here, that is closed.
+/// Moves the session to a replica, and closes its connection on this member if it has one.
 fn move_away(service: &mut Service, session: SessionId, to: LinkId, timeout_ms: i32, now: Time) {
     let before = service.sessions.get(session).and_then(|liveness| liveness.connection);
     service.ready.extend(before.map(|connection| super::Ready::Close { connection }));

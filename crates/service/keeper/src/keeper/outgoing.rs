@@ -1,25 +1,25 @@
-//! What the service asks of the engine: to order transactions, to send messages to other members,
-//! and to say what a read must see.
+//! The service's requests to the engine: order transactions, send messages to other members, and
+//! report read indexes.
 
 use broadcast::{Context, LinkId, Proposal, ReadLevel};
 use bytes::Bytes;
 
-/// What a step of the service asks of the engine. The service appends, and its host hands it over;
-/// proposals go before reads, which must see them.
+/// The requests to the engine from one step of the service. The service appends them, and the host
+/// passes them on. Proposals must be passed before reads, which must see them.
 #[derive(Debug, Default)]
 pub struct Outgoing {
-    /// Transactions that are to be ordered.
+    /// Transactions to order.
     pub proposals: Vec<Proposal>,
-    /// Messages to the primary's service, one behind the other, as whole packets.
+    /// Messages to the primary's service, as concatenated whole packets.
     pub messages: Vec<u8>,
-    /// Messages to the services of replicas, each with the connection to send it on.
+    /// Messages to the services of replicas, each with the link to send it on.
     pub answers: Vec<(LinkId, Bytes)>,
-    /// Where members execute requests: sessions that the member which expires them must hear of
-    /// before the reads are answered, in the form of [`crate::Keeper::heartbeat`].
+    /// When every member executes requests: session activity that must reach the member responsible
+    /// for expiry before the reads are answered, in the format of [`crate::Keeper::heartbeat`].
     pub touches: Vec<u8>,
-    /// Questions about what a read must see. [`crate::Keeper::read_ready`] takes the answers.
+    /// Read index requests. The responses go to [`crate::Keeper::read_ready`].
     pub reads: Vec<(Context, ReadLevel)>,
-    /// Connections to close, because the other member has sent what no correct one sends.
+    /// Links to close, because the other member has violated the protocol.
     pub refused: Vec<Refused>,
 }
 
@@ -35,28 +35,28 @@ impl Outgoing {
             && self.refused.is_empty()
     }
 
-    /// Refuses a message, and has its connection closed.
+    /// Rejects a message, and requests that its link be closed.
     pub(super) fn refuse(&mut self, link: LinkId, BadLetter(reason): BadLetter) {
         self.refused.push(Refused { link, reason });
     }
 
-    /// Whether a message of this connection was refused. The others on it are then ignored.
+    /// Whether a message from this link was rejected. Its remaining messages are then ignored.
     pub(super) fn has_refused(&self, link: LinkId) -> bool {
         self.refused.iter().any(|refused| refused.link == link)
     }
 }
 
-/// A connection to close.
+/// A link to close.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Refused {
-    /// The connection to a replica.
+    /// The link to a replica.
     pub link: LinkId,
-    /// What was wrong, for people.
+    /// A human-readable reason.
     pub reason: &'static str,
 }
 
-/// Why a message of another member cannot be handled. A primary then closes the connection to that
-/// replica; a replica ignores the message of the primary.
+/// Why a message from another member is invalid. A primary closes the link to that replica; a
+/// replica ignores the primary's message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct BadLetter(pub(super) &'static str);
 

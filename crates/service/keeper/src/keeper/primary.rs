@@ -1,6 +1,8 @@
-//! The primary: requests become transactions, validated against the tree and everything pending.
+//! The primary role: validates requests against the tree and all pending changes, and turns them
+//! into transactions.
 //!
-//! What its clients wait for is in [`Inflight`], each write under the zxid of its transaction.
+//! The requests that its clients wait for are in [`Inflight`], each write under the zxid of its
+//! transaction.
 
 use super::batch::{Batch, BatchSize};
 use super::inflight::Inflight;
@@ -20,21 +22,21 @@ use jute::put_int;
 use trace::Event;
 use wire::{ErrorCode, OpCode, TxnHeader};
 
-/// The state of the member that leads: it prepares all writes, and answers replicas.
+/// The state of the leading member, which prepares all writes and responds to replicas.
 #[derive(Debug)]
 pub(super) struct Primary {
-    /// The changes that are proposed and not applied. The next request is checked against the tree
-    /// with these made.
+    /// The changes that are proposed and not yet applied. The next request is checked against the
+    /// tree plus these changes.
     changes: Changes,
     reaper: Reaper,
-    /// The last zxid that was given to a transaction.
+    /// The last zxid assigned to a transaction.
     last: Zxid,
-    /// The zxid of the last change of the members. Until it is applied, there is no other.
+    /// The zxid of the last reconfiguration. No other can start until it is applied.
     reconfigured: Zxid,
     pub(super) last_batch: BatchSize,
-    /// What own clients wait for, and the questions of replicas.
+    /// The in-flight requests of this member's clients, and the read index requests of replicas.
     pub(super) inflight: Inflight,
-    /// Messages of replicas that wait behind a sync which is not answered.
+    /// Messages from replicas that are held until an earlier sync is answered.
     pub(super) held: Vec<Message>,
     reports: Reports,
     no_ids: Ids,
@@ -57,7 +59,7 @@ impl Head {
 }
 
 impl Primary {
-    /// A primary whose next transaction comes after `last`, which is applied.
+    /// A primary whose next transaction follows `last`, which is already applied.
     pub(super) fn new(config: &Config, last: Zxid, now: Time) -> Primary {
         Primary {
             changes: Changes::default(),
@@ -76,7 +78,7 @@ impl Primary {
         self.reaper.deadline()
     }
 
-    /// Makes transactions of what connections ask for, in their order.
+    /// Turns the connections' submissions into transactions, in order.
     pub(super) fn prepare(
         &mut self,
         service: &mut Service,
@@ -119,7 +121,7 @@ impl Primary {
         out.proposals.extend(batch.into_proposals());
     }
 
-    /// Ends the sessions whose time is up and the nodes that are to go.
+    /// Proposes to close expired sessions and delete expired znodes.
     pub(super) fn expire(
         &mut self,
         service: &mut Service,
@@ -163,7 +165,7 @@ impl Primary {
             trail.asked(submission, op, body, service.config.field_size_max);
         }
         match service.local_write(session, op, body, moment.now) {
-            // What is refused is so in its turn, by `admit`.
+            // `admit` rejects a refused write later, in request order.
             None | Some(Local::Write | Local::Refused) => {}
             Some(Local::Upgrade { timeout_ms }) => {
                 self.upgrade(service, session, timeout_ms, moment, batch);
@@ -176,12 +178,12 @@ impl Primary {
         let ids = &submission.ids;
         self.propose(service, head, ids, moment, batch, |p, out| p.write(op, body, out));
         if op == OpCode::CloseSession {
-            service.sessions.set_closing(session); // from here on it takes nothing
+            service.sessions.set_closing(session); // reject its later requests
         }
     }
 
-    /// Gives the request a zxid, checks it, and appends its transaction. A request that fails is a
-    /// transaction as well, which tells all members of the error.
+    /// Assigns a zxid to the request, validates it, and appends its transaction. A failed request
+    /// also becomes a transaction, which carries the error to all members.
     pub(super) fn propose(
         &mut self,
         service: &mut Service,
@@ -225,7 +227,7 @@ impl Primary {
         self.inflight.proposed(context, Asked { connection, xid, op });
     }
 
-    /// Opens a session. Its id is chosen now, and the client gets it when the transaction is
+    /// Opens a session. Its id is chosen now, and the client receives it when the transaction is
     /// applied.
     fn open(
         &mut self,
@@ -250,7 +252,7 @@ impl Primary {
         });
     }
 
-    /// Makes a local session of this member known to all members.
+    /// Upgrades a local session of this member to a global one.
     fn upgrade(
         &mut self,
         service: &mut Service,
@@ -267,8 +269,8 @@ impl Primary {
         });
     }
 
-    /// A sync of an own client. It is answered when all before it are, and the engine has confirmed
-    /// that this member is still primary.
+    /// Handles a sync from a client of this member. It is answered when all earlier requests are
+    /// answered and the engine has confirmed that this member is still primary.
     fn sync(
         &mut self,
         service: &mut Service,
@@ -290,12 +292,12 @@ impl Primary {
         }
     }
 
-    /// The changes that are proposed and not applied.
+    /// The changes that are proposed and not yet applied.
     pub(super) fn changes(&self) -> &Changes {
         &self.changes
     }
 
-    /// Everything up to this zxid is in the tree.
+    /// Records that all transactions up to this zxid are in the tree.
     pub(super) fn applied(&mut self, at: Zxid) {
         self.changes.applied(at);
         self.inflight.applied(at);

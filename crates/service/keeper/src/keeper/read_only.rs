@@ -1,10 +1,12 @@
-//! Read-only mode: a member that finds no quorum for long serves what it has to clients that ask
-//! for no more.
+//! Read-only mode: a member that has had no quorum for a long time serves its current state to
+//! clients that accept a read-only server.
 //!
-//! Sessions are local to it, and end with the mode: a client goes on to a server that takes writes
-//! with a new one. A session that all members know is none for here: it lives, or ends, elsewhere.
-//! Source: ZooKeeper's `ReadOnlyZooKeeperServer` and `ReadOnlyRequestProcessor`. Deviation:
-//! sessions are local also where `localSessionsEnabled` is off, where ZooKeeper grants none.
+//! Sessions are local to the member, and end with the mode: a client that moves to a writable
+//! server starts a new session. A global session cannot be resumed here; the rest of the ensemble
+//! keeps or expires it.
+//! Source: ZooKeeper's `ReadOnlyZooKeeperServer` and `ReadOnlyRequestProcessor`. Deviation: local
+//! sessions are granted even if `localSessionsEnabled` is off, in which case ZooKeeper grants no
+//! sessions.
 
 use super::{Asked, Keeper, Ready, Service, Serving};
 use crate::Access;
@@ -21,7 +23,8 @@ impl Keeper {
         matches!(self.role, Serving::ReadOnly)
     }
 
-    /// The engine looks for a leader. If that lasts, this member serves reads.
+    /// Reports that the engine is looking for a leader. If that takes long enough, this member
+    /// enters read-only mode.
     pub fn looks_for_others(&mut self, now: Time) {
         if self.diverged_at().is_some() {
             return;
@@ -33,7 +36,7 @@ impl Keeper {
         }
     }
 
-    /// The engine has found a leader, and may have a quorum soon.
+    /// Reports that the engine has found a leader, and may have a quorum soon.
     pub fn has_found_others(&mut self) {
         match &mut self.role {
             Serving::WithoutQuorum { read_only_at } => *read_only_at = None,
@@ -71,7 +74,8 @@ impl Service {
                 let origin = Asked { connection, xid, op };
                 self.ready.push(Ready::Answer { origin, err: err.number() });
             }
-            // Nobody here knows what was acknowledged: a linearizable read waits elsewhere.
+            // This member does not know which writes were acknowledged, so a linearizable read must
+            // go to another server.
             Ask::ReadIndex
             | Ask::Open { access: Access::Full, .. }
             | Ask::Renew { access: Access::Full, .. } => {

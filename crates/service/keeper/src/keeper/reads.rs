@@ -1,12 +1,13 @@
-//! Linearizable reads: each waits until this member has all that was acknowledged to anybody
-//! before the read came.
+//! Linearizable reads: each waits until this member has applied every write that was acknowledged
+//! to any client before the read arrived.
 //!
-//! The primary's engine says what that is, for its own clients and for replicas that ask; it goes
-//! round a quorum for it. All reads that come while a round is under way share the next one.
-//! A replica asks by a request in the name of no session, which nothing can come of but an error.
-//! A primary of Quorate's knows it by its id, and writes what the reads must see; any other puts
-//! the error into the order, behind everything that was acknowledged before.
-//! Invariant: a read is let through by a round that began after the read had come.
+//! The primary's engine determines that position, the read index, with a round trip to a quorum. It
+//! does so for the primary's own clients and for replicas. All reads that arrive while a round is
+//! in flight share the next round. A replica asks for the read index with a request that belongs to
+//! no session and can only fail. A Quorate primary recognizes the request by its identity and
+//! responds with the read index. Any other primary orders an error transaction, which follows all
+//! previously acknowledged writes.
+//! Invariant: a read is released by a round that began after the read arrived.
 
 use super::Ready;
 use base::{ConnectionId, NodeId, Zxid};
@@ -16,24 +17,24 @@ use std::collections::VecDeque;
 use wire::quorum::{AuthIds, ForwardedRequest, PacketKind, put_packet_with_data, put_request};
 use wire::{CheckVersionRequest, Id, OpCode};
 
-/// The connections whose linearizable reads wait. A connection can be here more than once.
+/// The connections that have waiting linearizable reads. A connection can appear more than once.
 #[derive(Debug, Default)]
 pub(super) struct Reads {
-    /// They wait until the next question to the engine begins.
+    /// Waiting for the next read index request to start.
     next: Vec<ConnectionId>,
-    /// They wait for the answer to the question under way.
+    /// Waiting for the response to the read index request in flight.
     under_way: Option<Vec<ConnectionId>>,
-    /// They wait until this zxid is applied.
+    /// Waiting until this zxid is applied.
     answered: VecDeque<(Zxid, Vec<ConnectionId>)>,
 }
 
 impl Reads {
-    /// A read of this connection has come.
+    /// Queues a read of this connection.
     pub(super) fn wait(&mut self, connection: ConnectionId) {
         self.next.push(connection);
     }
 
-    /// Whether reads wait and no question is under way. If so, one is from now on.
+    /// Starts a round if reads are waiting and none is in flight. Returns whether it started one.
     pub(super) fn begin(&mut self) -> bool {
         let begins = self.under_way.is_none() && !self.next.is_empty();
         if begins {
@@ -46,17 +47,17 @@ impl Reads {
         self.under_way.is_some()
     }
 
-    /// The question under way is answered: its reads must see everything up to this zxid.
+    /// Completes the round in flight: its reads must see everything up to this zxid.
     pub(super) fn answer(&mut self, at_least: Zxid) {
         self.answered.extend(self.under_way.take().map(|reads| (at_least, reads)));
     }
 
-    /// Whether some reads wait for nothing any more.
+    /// Whether any reads are ready to run.
     pub(super) fn is_ready(&self, applied: Zxid) -> bool {
         self.answered.front().is_some_and(|(at_least, _)| *at_least <= applied)
     }
 
-    /// Lets those reads run.
+    /// Releases the reads that are ready.
     pub(super) fn release(&mut self, applied: Zxid, ready: &mut Vec<Ready>) {
         while let Some((_, reads)) = self.answered.pop_front_if(|(at, _)| *at <= applied) {
             ready.extend(reads.into_iter().map(|connection| Ready::Confirmed { connection }));
@@ -64,13 +65,13 @@ impl Reads {
     }
 }
 
-/// A replica's question about what its reads must see. Its two numbers identify the answer.
+/// A replica's read index request. Its two numbers identify the response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Question {
-    /// The id in whose name it is asked. No session has it, and neither has another member, nor a
-    /// later role of this one.
+    /// The session id in the request. It is not used by any session, any other member, or a later
+    /// role of this member.
     pub(super) session_id: i64,
-    /// The number of the question within this role.
+    /// The sequence number of the request within this role.
     pub(super) number: i32,
 }
 
@@ -78,7 +79,7 @@ impl Question {
     /// Appends the message to the primary.
     pub(super) fn put(self, messages: &mut Vec<u8>) {
         let mut body = Vec::new();
-        // No node has this path, and no request may name it.
+        // No znode has this path, and it is invalid in any request.
         CheckVersionRequest { path: "".into(), version: 0 }.encode(&mut body);
         let Question { session_id, number } = self;
         let op = OpCode::Check.number();
@@ -86,8 +87,8 @@ impl Question {
         put_request(messages, &request, Some(&[Id::new(SCHEME, ID)]));
     }
 
-    /// The question that a request stands for, if it is one. Clients cannot make such a request: no
-    /// scheme gives them the identity that it needs.
+    /// Recognizes a forwarded request as a read index request. Clients cannot forge one, because no
+    /// scheme gives them the required identity.
     pub(super) fn of(
         request: &ForwardedRequest<'_>,
         ids: Option<&AuthIds<'_>>,
@@ -98,13 +99,13 @@ impl Question {
         is_question.then_some(Question { session_id: request.session_id, number: request.cxid })
     }
 
-    /// Whether that member itself asks, and not an observer behind it. Its id begins with the
-    /// member's number.
+    /// Whether the request is from `node` itself, not from an observer that it serves. The session
+    /// id begins with the requesting member's id.
     pub(super) fn is_of(self, node: NodeId) -> bool {
         self.session_id.to_be_bytes()[0] == node.0.to_le_bytes()[0]
     }
 
-    /// The primary's message with the answer: the reads must see everything up to this zxid.
+    /// The primary's response: the reads must see everything up to this zxid.
     pub(super) fn answer(self, at_least: Zxid) -> Bytes {
         let mut message = Vec::new();
         put_packet_with_data(&mut message, PacketKind::Request, at_least.0, |out| {
@@ -115,12 +116,12 @@ impl Question {
         Bytes::from(message)
     }
 
-    /// Whether these numbers are those of the question.
+    /// Whether these numbers identify this request.
     pub(super) fn is_answered_by(self, session_id: i64, number: i32) -> bool {
         self == Question { session_id, number }
     }
 }
 
-/// The scheme of the identity under which replicas ask.
+/// The scheme of the identity that marks a read index request.
 const SCHEME: &str = "quorate";
 const ID: &str = "read-index";

@@ -1,4 +1,4 @@
-//! Works out requests without a member, for tools that read the data of a stopped one.
+//! Executes requests without a running member, for tools that read the data of a stopped member.
 
 use super::{Keeper, Outgoing, Section};
 use crate::{Config, NoClients, Recorded, Submissions, Watches};
@@ -7,13 +7,14 @@ use std::sync::Arc;
 use tree::Tree;
 use wire::quorum::OrderedRequest;
 
-/// Applies the requests of an order to the tree, as every member does. They are executed under the
-/// settings that the tree and the order record. Only data without any record depends on `config`.
-/// Afterwards the tree has no record, and reads owners as `config` says: it can be moved to any engine.
+/// Applies logged requests to the tree, as every member does. They are executed under the settings
+/// recorded in the tree and the log; `config` is used for this only if there is no record.
+/// Afterwards the tree has no settings record and interprets owners according to `config`, so it
+/// can be moved to any engine.
 ///
 /// # Errors
-/// The position of the first item that is no request, or needs a later release.
-/// The tree holds all before it.
+/// The position of the first item that is not a request or needs a later release. The tree contains
+/// all earlier items.
 pub fn replay(
     config: &Arc<Config>,
     tree: &mut Tree,

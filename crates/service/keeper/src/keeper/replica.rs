@@ -1,8 +1,8 @@
-//! The replica: it forwards the writes of its clients, and answers them when it applies them.
+//! The replica role: forwards its clients' writes, and replies when it applies them.
 //!
-//! Messages to the primary keep their order on the connection, and so do the transactions that come
-//! of them. When the connection is lost the role ends, and the outcome of what was forwarded is
-//! unknown. Source: ZooKeeper's `FollowerRequestProcessor`, `CommitProcessor` and `Learner`.
+//! Messages to the primary stay in order on the link, and so do the resulting transactions. When
+//! the link is lost the role ends, and the outcome of forwarded requests is unknown.
+//! Source: ZooKeeper's `FollowerRequestProcessor`, `CommitProcessor` and `Learner`.
 
 use super::heard::Heard;
 use super::locals::Local;
@@ -21,27 +21,27 @@ use wire::quorum::{
 };
 use wire::{ErrorCode, OpCode, Txn, TxnHeader};
 
-/// The state of a member that does not lead: all that it has asked the primary and awaits.
+/// The state of a member that is not the leader: its outstanding requests to the primary.
 #[derive(Debug, Default)]
 pub(super) struct Replica {
-    /// What its clients wait for, by session.
+    /// The requests that its clients wait for, by session.
     queues: Queues,
     /// The sessions whose syncs the primary has not answered, in the order of the messages.
     syncs: VecDeque<SessionId>,
     /// How many syncs the primary has answered.
     synced: u64,
-    /// Clients that want to go on with a session and wait for the primary's answer, in the order of
-    /// the messages.
+    /// Clients that wait for the primary to revalidate their sessions, in the order of the
+    /// messages.
     renewals: VecDeque<Renewal>,
     /// The linearizable reads of its clients.
     reads: Reads,
-    /// The last question to the primary on their behalf.
+    /// The last read index request to the primary for those reads.
     question: Option<Question>,
-    /// Which of them the primary must learn that they were heard.
+    /// Client activity to report to the primary.
     pub(super) heard: Heard,
 }
 
-/// A client that wants to go on with its session.
+/// A client that wants to resume its session.
 #[derive(Debug)]
 struct Renewal {
     session: SessionId,
@@ -54,7 +54,7 @@ impl Replica {
         self.queues.len()
     }
 
-    /// Forwards what connections ask for, in their order.
+    /// Forwards the connections' submissions, in order.
     pub(super) fn forward(
         &mut self,
         service: &mut Service,
@@ -101,8 +101,8 @@ impl Replica {
         self.begin_round(out);
     }
 
-    /// Asks the primary what the waiting linearizable reads must see, unless a question is under
-    /// way.
+    /// Requests a read index from the primary for the waiting linearizable reads, unless a request
+    /// is already in flight.
     fn begin_round(&mut self, out: &mut Outgoing) {
         if let Some(question) = &mut self.question
             && self.reads.begin()
@@ -112,19 +112,19 @@ impl Replica {
         }
     }
 
-    /// The question is answered, by a message or by a transaction.
+    /// Completes the read index request, which a message or a transaction has answered.
     fn end_round(&mut self, at_least: Zxid, out: &mut Outgoing) {
         self.reads.answer(at_least);
         self.begin_round(out);
     }
 
-    /// Whether these numbers are those of the question under way.
+    /// Whether these numbers identify the read index request in flight.
     fn is_answer(&self, session_id: i64, number: i32) -> bool {
         let is_it = |question: Question| question.is_answered_by(session_id, number);
         self.reads.is_under_way() && self.question.is_some_and(is_it)
     }
 
-    /// Everything up to this zxid is in the tree.
+    /// Records that all transactions up to this zxid are in the tree.
     pub(super) fn applied(
         &mut self,
         at: Zxid,
@@ -161,7 +161,7 @@ impl Replica {
         match service.local_write(session, op, body, now) {
             None | Some(Local::Write) => {}
             Some(Local::Upgrade { timeout_ms }) => put_session(session, timeout_ms, out),
-            // Of a multi the primary refuses that part.
+            // For a multi, the primary rejects the offending operation.
             Some(Local::Refused) if op == OpCode::Multi => {}
             Some(Local::Refused) => {
                 let err = ErrorCode::EphemeralOnLocalSession;
@@ -183,7 +183,7 @@ impl Replica {
         }
     }
 
-    /// Answers a request that is not forwarded, behind those that the session waits for.
+    /// Replies to a request that is not forwarded, after the session's earlier requests.
     fn answer_in_turn(
         &mut self,
         service: &mut Service,
@@ -199,7 +199,7 @@ impl Replica {
         }
     }
 
-    /// Opens a session. Its id is chosen now, and the client gets it when the transaction is
+    /// Opens a session. Its id is chosen now, and the client receives it when the transaction is
     /// applied.
     fn open(
         &mut self,
@@ -213,7 +213,8 @@ impl Replica {
         self.queues.push(session, Waiting::Write { origin });
     }
 
-    /// A client wants to go on with its session. Only the primary knows whether that lives.
+    /// Asks the primary to revalidate a session that a client wants to resume. Only the primary
+    /// knows whether it is alive.
     fn renew(
         &mut self,
         session: SessionId,
@@ -228,7 +229,7 @@ impl Replica {
         self.renewals.push_back(Renewal { session, connection, timeout_ms });
     }
 
-    /// Handles a message of the primary.
+    /// Handles a message from the primary.
     pub(super) fn answered(
         &mut self,
         service: &mut Service,
@@ -281,8 +282,8 @@ impl Replica {
         Ok(())
     }
 
-    /// Finds the write that this transaction answers; `None` if it is none of this member's
-    /// clients.
+    /// Finds the write that this transaction answers; `None` if it is not from a client of this
+    /// member.
     pub(super) fn take(
         &mut self,
         session: SessionId,
@@ -293,13 +294,13 @@ impl Replica {
         self.queues.take(session, cxid, txn, ready)
     }
 
-    /// Gives the answers that the session has waited for and whose turn has come.
+    /// Releases the session's replies that are now due.
     pub(super) fn release(&mut self, session: SessionId, ready: &mut Vec<Ready>) {
         self.queues.release(session, self.synced, ready);
     }
 }
 
-/// Appends a message that asks for a session.
+/// Appends a message that requests the creation of a session.
 fn put_session(session: SessionId, timeout_ms: i32, out: &mut Outgoing) {
     let (session_id, op) = (session.0, OpCode::CreateSession.number());
     let body = &timeout_ms.to_be_bytes();

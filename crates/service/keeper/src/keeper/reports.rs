@@ -1,19 +1,19 @@
-//! What operators should know of requests that this member works out.
+//! Events for operators about the requests that this member executes.
 
 use base::Time;
 use std::time::Duration;
 use trace::Event;
 
-/// Passes on the events of requests.
+/// Forwards the events that requests produce, with rate limiting.
 #[derive(Debug, Default)]
 pub(super) struct Reports {
-    /// The last report that a parent has no sequence number left.
+    /// When an exhausted sequence counter was last reported.
     exhausted_at: Option<Time>,
 }
 
 impl Reports {
-    /// Clients that want a sequence number where none is left try again and again; that is reported
-    /// only once in a while, so that the log does not fill the disk.
+    /// Forwards the events. Clients keep retrying when a parent's sequence numbers are exhausted,
+    /// so that event is rate-limited to keep the log from filling the disk.
     #[cold]
     pub(super) fn pass(&mut self, mut events: Vec<Event>, now: Time, into: &mut Vec<Event>) {
         let is_quiet = self.exhausted_at.is_some_and(|at| now.since(at) < EXHAUSTED_QUIET);
@@ -28,5 +28,5 @@ impl Reports {
     }
 }
 
-/// How long to wait before it is reported again that no sequence number is left.
+/// The minimum interval between two reports of exhausted sequence numbers.
 const EXHAUSTED_QUIET: Duration = Duration::from_secs(10);

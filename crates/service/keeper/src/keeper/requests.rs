@@ -1,9 +1,11 @@
-//! The requests of an order of requests: what each does is worked out when it is delivered.
+//! Request execution for engines that order requests instead of transactions: each request is
+//! executed when it is delivered.
 //!
-//! Every member does that, whatever its role, as a primary does it before it proposes. The
-//! transaction that comes out is applied at once. Invariant: all members come to the same
-//! transaction. So it depends only on the tree, the request and the settings in the log; never on
-//! this member's file, its clock, its connections, or its requests in flight.
+//! Every member does this, whatever its role, in the same way that a primary prepares a request
+//! before proposing it. The resulting transaction is applied immediately.
+//! Invariant: all members produce the same transaction. It therefore depends only on the tree, the
+//! request and the settings in the log; never on this member's configuration file, clock,
+//! connections or requests in flight.
 
 use super::{Access, Asked, Keeper, Ready, Section, Serving, millis};
 use crate::prepare::{Changes, Preparation};
@@ -17,43 +19,44 @@ use tree::{CONFIG_PATH, Tree};
 use wire::quorum::{Asker, AuthIds, Membership, OrderedRequest};
 use wire::{ErrorCode, OpCode, Txn, TxnHeader, TxnRecord};
 
-/// What is worked out last, with memory that is used again.
+/// The result of the last executed request. Its buffers are reused.
 #[derive(Debug, Default)]
 pub(super) struct WorkedOut {
-    /// What the transaction changes, until it is applied. Empty over an engine that orders
+    /// The transaction's changes, until it is applied. Empty with an engine that orders
     /// transactions.
     pub(super) changes: Changes,
     txn: Vec<u8>,
     /// The identities of the client.
     ids: Ids,
-    /// The same as its request has them.
+    /// The same identities, as encoded in the request.
     written_ids: Vec<u8>,
     events: Vec<Event>,
-    /// The members that a transaction has named, until [`Keeper::take_reconfigured`] returns them.
+    /// The membership that a reconfiguration has set, until [`Keeper::take_reconfigured`] returns
+    /// it.
     reconfigured: Option<(Zxid, Membership)>,
-    /// The connections of clients who have asked for such a change, until it has ended.
+    /// The connections of clients that requested a reconfiguration, until it completes.
     await_members: Vec<ConnectionId>,
-    /// All transactions since [`Keeper::take_transactions`], if somebody wants them.
+    /// All transactions since the last [`Keeper::take_transactions`], if they are being kept.
     kept: Option<Vec<(Zxid, Item)>>,
 }
 
-/// A request to hold a session.
+/// A request to open or resume a session on the proposing member.
 #[derive(Clone, Copy, Debug)]
 struct Hold {
-    /// The time-out that was agreed on with the client.
+    /// The timeout negotiated with the client.
     timeout_ms: i32,
     /// Whether the session exists already.
     renews: bool,
 }
 
 impl Keeper {
-    /// Works out what the next request of the order does, applies that, notifies the watchers, and
-    /// answers the client. `context` is the mark under which this member has proposed it. A request
-    /// that the tree holds already is passed over: the state of another member can be ahead of what
-    /// the engine delivers.
+    /// Executes the next delivered request, applies the result, notifies the watchers, and replies
+    /// to the client. `context` is set if this member proposed the request. A request that the tree
+    /// already contains is skipped, because state transferred from another member can be ahead of
+    /// the engine's deliveries.
     ///
     /// # Panics
-    /// If `item` is not a request: the order holds nothing else, so the member must stop.
+    /// If `item` is not a request. The log contains nothing else, so the member must stop.
     pub fn deliver(
         &mut self,
         section: &mut Section<'_>,
@@ -66,7 +69,7 @@ impl Keeper {
         }
         let (request, ids) = OrderedRequest::decode(item).expect("the order holds requests only");
         if request.op == OrderedRequest::SETTINGS {
-            // As a transaction it is an error, as for members that do not know the operation.
+            // Its transaction is an error, the same as on members that do not know the operation.
             self.apply_settings(section.tree, request.body);
         }
         if self.service.in_force.unknown.is_some() {
@@ -99,7 +102,8 @@ impl Keeper {
             let members = Membership::of_text(text, true);
             self.worked_out.reconfigured = members.map(|members| (at, members));
             if let Some(Asked { connection, .. }) = origin {
-                // The engine has yet to follow. Its client may stop the removed members then.
+                // Hold the reply until the engine has switched, because the client may stop the
+                // removed members as soon as it receives it.
                 section.clients.with(connection, &mut |c| c.hold());
                 self.worked_out.await_members.push(connection);
             }
@@ -115,7 +119,7 @@ impl Keeper {
         self.answer_ready(section);
     }
 
-    /// Keeps the transactions that requests come to from now on, until they are taken.
+    /// From now on, keeps the transactions that requests produce until they are taken.
     pub fn keep_transactions(&mut self) {
         self.worked_out.kept.get_or_insert_default();
     }
@@ -126,25 +130,25 @@ impl Keeper {
         self.worked_out.kept.as_mut().map(std::mem::take).unwrap_or_default()
     }
 
-    /// The members that a request has named since the last call, with its position.
+    /// Takes the membership that a reconfiguration has set since the last call, with its position.
     pub fn take_reconfigured(&mut self) -> Option<(Zxid, Membership)> {
         self.worked_out.reconfigured.take()
     }
 
-    /// Whether a client waits for the end of a change of the members.
+    /// Whether a client is waiting for a reconfiguration to complete.
     #[must_use]
     pub fn awaits_members(&self) -> bool {
         !self.worked_out.await_members.is_empty()
     }
 
-    /// The members are those that the last change has named: [`Keeper::answer_ready`] tells the clients
-    /// who have asked for it.
+    /// Reports that the last reconfiguration has taken effect. [`Keeper::answer_ready`] then
+    /// releases the replies to the clients that requested it.
     pub fn members_changed(&mut self) {
         let waiting = self.worked_out.await_members.drain(..);
         self.service.ready.extend(waiting.map(|connection| Ready::LetGo { connection }));
     }
 
-    /// Reports what operators should know of a request, on the member whose client has made it.
+    /// Reports a request's events for operators, only on the member whose client sent the request.
     fn pass_reports(&mut self, is_own: bool, section: &Section<'_>) {
         if self.worked_out.events.is_empty() {
             return;
@@ -157,7 +161,8 @@ impl Keeper {
         }
     }
 
-    /// A session is on another member from now on, or on this one; or it was refused.
+    /// Handles the outcome of a [`Hold`]: the session now belongs to this or another member, or it
+    /// was refused.
     fn held(
         &mut self,
         section: &mut Section<'_>,
@@ -177,7 +182,7 @@ impl Keeper {
             return;
         }
         let before = service.sessions.get(session).and_then(|liveness| liveness.connection);
-        // A local session that becomes known to all members stays on its connection.
+        // A local session that is upgraded to a global one keeps its connection.
         let stays = asked.is_some() && connection.is_none();
         let place = connection.or(before.filter(|_| stays)).map_or(Place::default(), Place::on);
         let left = before.filter(|before| place.connection != Some(*before));
@@ -201,7 +206,7 @@ impl Keeper {
 }
 
 impl WorkedOut {
-    /// Takes the identities of the client. They are most often those of the last one.
+    /// Sets the client's identities. They are usually the same as for the previous request.
     fn asked_by(&mut self, ids: AuthIds<'_>) {
         if ids.as_bytes() != self.written_ids {
             ids.as_bytes().clone_into(&mut self.written_ids);
@@ -209,14 +214,14 @@ impl WorkedOut {
         }
     }
 
-    /// Writes the transaction that the request comes to.
+    /// Executes the request and encodes the resulting transaction.
     fn work_out(&mut self, config: &Config, tree: &Tree, at: Zxid, request: &OrderedRequest<'_>) {
         let OrderedRequest { asker, session_id, cxid, op, time, body, .. } = *request;
         let session = SessionId(session_id);
         let known = tree.session_timeout(session);
         let state = match (asker, known) {
             (Asker::Client, None) => Err(ErrorCode::SessionExpired),
-            // It was proposed there before that member knew that the client has gone on.
+            // The proposing member did not yet know that the client had moved.
             (Asker::Client, Some(timeout)) if holder(timeout) != request.member => {
                 Err(ErrorCode::SessionMoved)
             }
@@ -258,7 +263,7 @@ impl WorkedOut {
                 (Asker::Member, OpCode::CloseSession) => {
                     let is_same = known.is_some() && Reader::new(body).int().ok() == known;
                     if !is_same {
-                        return Err(ErrorCode::SessionMoved); // the client has come back
+                        return Err(ErrorCode::SessionMoved); // the client has reconnected
                     }
                     preparation.close_session(out)
                 }
@@ -283,14 +288,14 @@ impl Hold {
             return None;
         }
         let mut body = Reader::new(request.body);
-        // Members write nothing else. All others would read the same of it.
+        // Members never write a malformed body, and all would decode one identically.
         let (timeout_ms, renews) = (body.int().unwrap_or(0), body.bool().unwrap_or(false));
         Some(Hold { timeout_ms, renews })
     }
 }
 
-/// What becomes of an operation that clients do not have. A reconfiguration without a quorum is
-/// checked like any other, so that its client gets errors in the usual order.
+/// Maps an operation number that clients cannot send. A reconfiguration without a quorum is
+/// validated like any other, so that its client gets errors in the usual order.
 #[cold]
 fn refused(op: i32) -> Result<OpCode, ErrorCode> {
     match op {
@@ -300,18 +305,19 @@ fn refused(op: i32) -> Result<OpCode, ErrorCode> {
     }
 }
 
-/// What a change of the members is checked against, and the client's request.
+/// The membership that a reconfiguration is validated against, and the client's request.
 ///
-/// The request names the members that its own member knew, because before the first change each
-/// member's tree may show other ones. If the order has brought others since, those count. Which members
-/// are connected now is not the same everywhere: the proposer has checked that (`vetting`). Here a
-/// quorum of the new ones must be members already.
+/// The request carries the membership that its proposer knew, because before the first
+/// reconfiguration each member's tree may show a different one. A newer membership from the log
+/// takes precedence. Members can disagree about which members are connected, so the proposer has
+/// checked that (`vetting`). The check here is that a quorum of the new configuration are already
+/// members.
 fn members<'a>(tree: &Tree, op: i32, body: &'a [u8]) -> Option<(Option<Members>, &'a [u8])> {
     let mut reader = Reader::new(body);
     let known = reader.buffer().ok()?.and_then(|text| Membership::of_text(text, true));
     let shown = tree.find(CONFIG_PATH).and_then(|node| tree.data(node));
     let shown = shown.and_then(|text| Membership::of_text(text, true));
-    // A version that begins an epoch comes from this member's file, and not from the order.
+    // A version at the start of an epoch is from this member's file, not from the log.
     let shown = shown.filter(|shown| Zxid(shown.version()).counter() != 0);
     let has_quorum = op != OrderedRequest::RECONFIG_WITHOUT_QUORUM;
     let last_seen = known.map(|known| match shown {

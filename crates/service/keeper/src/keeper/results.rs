@@ -1,4 +1,4 @@
-//! The bodies of replies to writes, from the transaction and what applying it gave.
+//! Encodes the bodies of write replies from the transaction and the result of applying it.
 
 use jute::{Decode, Encode, Reader, put_buffer, put_int, put_string};
 use tree::OpResult;
@@ -51,7 +51,7 @@ fn put_error_result(err: i32, out: &mut Vec<u8>) {
     put_int(out, err);
 }
 
-/// The result of one operation; only a create's record is looked into, for its path.
+/// Appends the result of one operation. Only a create's record is decoded, for its path.
 fn put_sub_result(op: i32, body: &[u8], result: &OpResult, out: &mut Vec<u8>) {
     let header = |op: OpCode, out: &mut Vec<u8>| {
         MultiHeader { op: op.number(), done: false, err: ErrorCode::Ok.number() }.encode(out);
@@ -61,7 +61,7 @@ fn put_sub_result(op: i32, body: &[u8], result: &OpResult, out: &mut Vec<u8>) {
             header(OpCode::Create, out);
             put_path_of(body, out);
         }
-        // Containers and TTL nodes answer as create2 does.
+        // Containers and TTL znodes get the same reply as create2.
         Some(OpCode::Create2 | OpCode::CreateContainer | OpCode::CreateTtl) => {
             header(OpCode::Create2, out);
             put_path_of(body, out);
@@ -73,7 +73,7 @@ fn put_sub_result(op: i32, body: &[u8], result: &OpResult, out: &mut Vec<u8>) {
         }
         Some(OpCode::Delete) => header(OpCode::Delete, out),
         Some(OpCode::Check) => header(OpCode::Check, out),
-        // No proposer puts others into a multi.
+        // No proposer puts other operations into a multi.
         _ => put_error_result(ErrorCode::RuntimeInconsistency.number(), out),
     }
 }
@@ -85,21 +85,21 @@ fn put_stat(result: &OpResult, out: &mut Vec<u8>) {
     }
 }
 
-/// The path that a record begins with, as text: the reply is what the log says.
+/// Appends the path at the start of a record, so that the reply matches the log.
 fn put_path_of(body: &[u8], out: &mut Vec<u8>) {
     let path = Reader::new(body).string().ok().flatten();
     put_string(out, &path.unwrap_or_default());
 }
 
-/// The path of a sync, which is its reply.
+/// Appends the reply to a sync, which is its path.
 pub(super) fn put_synced(path: &PathRequest<'_>, out: &mut Vec<u8>) {
     put_buffer(out, path.path.as_deref().map(str::as_bytes));
 }
 
-/// What most results in a multi take: a header, and a stat or a path.
+/// The typical size of a result in a multi: a header, and a stat or a path.
 const SUB_RESULT_SIZE_EXPECTED: usize = 9 + Stat::SIZE;
 
-/// A sync, read when it is answered.
+/// Decodes a sync request. This happens only when it is answered.
 pub(super) fn read_sync(body: &[u8], length_max: usize) -> Result<PathRequest<'_>, ErrorCode> {
     let mut request = Reader::with_length_max(body, length_max);
     PathRequest::decode(&mut request).map_err(|_| ErrorCode::MarshallingError)

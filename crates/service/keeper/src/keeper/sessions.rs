@@ -1,4 +1,4 @@
-//! Sessions and their connections, as all roles treat them.
+//! Handling of sessions and their connections that is common to all roles.
 
 use super::{Asked, Ready, Service, millis};
 use crate::session::{Expiry, Liveness, Place, password};
@@ -9,8 +9,8 @@ use tree::Tree;
 use wire::{ErrorCode, OpCode, PASSWORD_SIZE};
 
 impl Service {
-    /// Forgets where the sessions were. Each of them has no connection, and its full time-out from
-    /// `now` on.
+    /// Restarts tracking of all sessions in the tree. Each has no connection, and its timeout
+    /// restarts at `now`.
     pub(super) fn track_all(&mut self, tree: &Tree, now: Time) {
         self.sessions = Expiry::new(self.config.tick);
         for (session, timeout_ms) in tree.sessions() {
@@ -42,13 +42,13 @@ impl Service {
         is_right
     }
 
-    /// Refuses the session to this connection.
+    /// Rejects this connection's request for the session.
     pub(super) fn refuse_session(&mut self, session: SessionId, connection: ConnectionId) {
         self.events.push(Event::SessionRefused { session });
         self.ready.push(Ready::Refused { connection });
     }
 
-    /// The session goes on on this connection, and its old connection is closed.
+    /// Resumes the session on this connection, and closes its old connection.
     pub(super) fn renewed(
         &mut self,
         session: SessionId,
@@ -63,9 +63,9 @@ impl Service {
         self.ready.push(Ready::Established { connection, session, timeout_ms });
     }
 
-    /// Closes the old connection of a session that comes back on another one. The session may have
-    /// been on another member meanwhile, and what the old connection still holds must not be
-    /// written behind what was written there.
+    /// Closes the old connection of a session that reconnects. The session may have been on another
+    /// member in the meantime, and writes still queued on the old connection must not be ordered
+    /// after the writes made there.
     pub(super) fn leave_before(&mut self, session: SessionId, connection: ConnectionId, now: Time) {
         let sessions = if self.is_local(session) { &mut self.locals } else { &mut self.sessions };
         let before = sessions.get(session).and_then(|liveness| liveness.connection);
@@ -75,7 +75,8 @@ impl Service {
         }
     }
 
-    /// Whether the session has moved to another connection. The one that asks is then closed.
+    /// Whether the session has moved to another connection. If so, the submitting connection is
+    /// closed.
     pub(super) fn has_left(&mut self, submission: &Submission) -> bool {
         let Submission { connection, session, .. } = *submission;
         let sessions = if self.is_local(session) { &self.locals } else { &self.sessions };
@@ -87,21 +88,21 @@ impl Service {
         has_left
     }
 
-    /// Whether a write has waited too long to be begun.
+    /// Whether a write has been queued for too long and must be rejected.
     pub(super) fn is_throttled(&self, op: OpCode, submission: &Submission, now: Time) -> bool {
         let limit = self.config.throttled_op_wait;
         op != OpCode::CloseSession
             && limit.is_some_and(|limit| now.since(submission.arrived) > limit)
     }
 
-    /// Refuses a request because this member serves nobody.
+    /// Rejects a request because this member is not serving.
     pub(super) fn turn_away(&mut self, submission: &Submission) {
         if !matches!(submission.ask, Ask::Detach { .. }) {
             self.ready.push(Ready::Close { connection: submission.connection });
         }
     }
 
-    /// Refuses a request because nothing can be written any more.
+    /// Handles a request after a disk failure, when nothing can be written.
     pub(super) fn refuse(&mut self, submission: &Submission, now: Time) {
         let Submission { connection, session, xid, .. } = *submission;
         match submission.ask {
@@ -118,7 +119,7 @@ impl Service {
                     self.renewed(session, connection, timeout_ms, now);
                 }
             }
-            // Without other members, everything that was ever acknowledged is here.
+            // A standalone server has every write that was ever acknowledged.
             Ask::ReadIndex => self.ready.push(Ready::Confirmed { connection }),
             Ask::Detach { last_heard } => {
                 self.sessions.detach(session, connection, last_heard);

@@ -1,13 +1,14 @@
-//! Syncs at the primary, and what replicas ask for reads: each waits for the engine to say what it
-//! must see, and for that to be applied.
+//! Syncs on the primary, and read index requests from replicas. Each waits for the engine to report
+//! a read index, and then for that index to be applied.
 //!
-//! A sync of an own client is answered in turn with the session's writes; a replica's by a
-//! message, in the order of the syncs of all replicas, and so are questions in theirs.
+//! A sync from a directly connected client is answered in order with its session's writes. Syncs
+//! from replicas are answered by messages, in arrival order across all replicas. Read index
+//! requests are answered the same way, in their own queue.
 //!
-//! A replica's sync is answered by the primary's message, or by a write that was forwarded behind it
-//! and comes out of the order first: both show the same. A ZooKeeper follower waits for what it
-//! forwarded first. So the primary takes nothing that came behind a sync on the same link before its
-//! answer to the sync has left.
+//! A replica's sync is completed either by the primary's message or by the earlier delivery of a
+//! write that was forwarded after it; both prove the same thing. A ZooKeeper follower, however,
+//! waits for the request that it forwarded first. The primary therefore processes nothing that
+//! followed a sync on the same link until it has sent the response to the sync.
 
 use super::outgoing::Outgoing;
 use super::reads::Question;
@@ -17,7 +18,7 @@ use bytes::Bytes;
 use std::collections::VecDeque;
 use wire::quorum::{PacketKind, put_packet};
 
-/// The syncs and questions that are not answered yet, oldest first.
+/// The unanswered syncs and read index requests, oldest first.
 #[derive(Debug, Default)]
 pub(super) struct Syncs {
     asked: u64,
@@ -29,9 +30,10 @@ pub(super) struct Syncs {
 #[derive(Debug)]
 struct Sync<T> {
     context: Context,
-    /// The zxid that must be applied first, once the engine has said it.
+    /// The zxid that must be applied first, once the engine has reported it.
     at_least: Option<Zxid>,
-    /// What is needed to answer: the request of an own client, or the replica.
+    /// The data needed to respond: the request body of a client of this member, or the replica's
+    /// link.
     asker: T,
 }
 
@@ -42,30 +44,29 @@ impl<T> Sync<T> {
 }
 
 impl Syncs {
-    /// Notes a sync of an own client, with the body of the request. Returns the question for the
-    /// engine.
+    /// Queues a sync from a client of this member, with its request body. Returns the read index
+    /// request for the engine.
     pub(super) fn own(&mut self, level: ReadLevel, body: &[u8]) -> (Context, ReadLevel) {
         let context = self.next_context();
         self.own.push_back(Sync { context, at_least: None, asker: body.into() });
         (context, level)
     }
 
-    /// Notes a sync of a replica. Returns the question for the engine.
+    /// Queues a sync from a replica. Returns the read index request for the engine.
     pub(super) fn of_link(&mut self, level: ReadLevel, link: LinkId) -> (Context, ReadLevel) {
         let context = self.next_context();
         self.links.push_back(Sync { context, at_least: None, asker: link });
         (context, level)
     }
 
-    /// Notes a replica's question about what its reads must see. Returns the question for the
-    /// engine.
+    /// Queues a replica's read index request. Returns the corresponding request for the engine.
     pub(super) fn question(&mut self, link: LinkId, question: Question) -> (Context, ReadLevel) {
         let context = self.next_context();
         self.questions.push_back(Sync { context, at_least: None, asker: (link, question) });
         (context, ReadLevel::Linearizable)
     }
 
-    /// Asks again what the syncs of own clients must see, where the engine has not answered.
+    /// Repeats the unanswered read index requests for the syncs of this member's clients.
     pub(super) fn ask_again(&mut self, level: ReadLevel, out: &mut Outgoing) {
         for sync in self.own.iter_mut().filter(|sync| sync.at_least.is_none()) {
             self.asked += 1;
@@ -74,12 +75,13 @@ impl Syncs {
         }
     }
 
-    /// Takes out the oldest sync of an own client, answered or not.
+    /// Removes the oldest sync of a client of this member, whether or not the engine has responded.
     pub(super) fn take_own(&mut self) -> Box<[u8]> {
         self.own.pop_front().expect("the queue of what is under way has as many").asker
     }
 
-    /// The engine's answer. A sync that is not here any more was answered by a later one.
+    /// Records the engine's read index. A sync that is no longer queued was already completed by a
+    /// later request.
     pub(super) fn must_see(&mut self, context: Context, at_least: Zxid) {
         fn note<T>(syncs: &mut VecDeque<Sync<T>>, context: Context, at_least: Zxid) {
             if let Some(sync) = syncs.iter_mut().find(|sync| sync.context == context) {
@@ -91,23 +93,23 @@ impl Syncs {
         note(&mut self.questions, context, at_least);
     }
 
-    /// Whether the oldest sync of an own client waits for nothing any more.
+    /// Whether the oldest sync of a client of this member is ready to be answered.
     pub(super) fn is_own_ready(&self, applied: Zxid) -> bool {
         self.own.front().is_some_and(|sync| sync.is_ready(applied))
     }
 
-    /// Whether a replica can be answered.
+    /// Whether a response to a replica is ready.
     pub(super) fn has_links_ready(&self, applied: Zxid) -> bool {
         self.links.front().is_some_and(|sync| sync.is_ready(applied))
             || self.questions.front().is_some_and(|asked| asked.is_ready(applied))
     }
 
-    /// Whether a replica waits for an answer.
+    /// Whether the replica on this link has an unanswered sync.
     pub(super) fn is_asked_by(&self, link: LinkId) -> bool {
         self.links.iter().any(|sync| sync.asker == link)
     }
 
-    /// Answers the replicas whose turn has come.
+    /// Sends the responses to replicas that are ready.
     pub(super) fn answer_links(&mut self, applied: Zxid, out: &mut Outgoing) {
         while let Some(sync) = self.links.pop_front_if(|sync| sync.is_ready(applied)) {
             let mut message = Vec::new();
@@ -120,13 +122,13 @@ impl Syncs {
         }
     }
 
-    /// The connection to a replica is gone: what it has asked is dropped.
+    /// Drops the requests of a replica whose link was lost.
     pub(super) fn forget(&mut self, link: LinkId) {
         self.links.retain(|sync| sync.asker != link);
         self.questions.retain(|asked| asked.asker.0 != link);
     }
 
-    /// The number of the next question to the engine.
+    /// The context for the next read index request to the engine.
     pub(super) fn next_context(&mut self) -> Context {
         self.asked += 1;
         Context(self.asked)

@@ -1,8 +1,9 @@
-//! What a replica's clients wait for: a queue for each session that has something under way.
+//! The requests that a replica's clients wait for: one queue for each session with requests in
+//! flight.
 //!
-//! A transaction that comes out of the order is the answer to the oldest write of its session's
-//! queue if both have the same number; it is somebody else's otherwise.
-//! Invariant: a session's answers leave in the order in which it asked.
+//! A delivered transaction answers the oldest write in its session's queue if both have the same
+//! cxid. Otherwise it belongs to a request that is not queued here.
+//! Invariant: a session's replies are sent in request order.
 
 use super::{Asked, Ready};
 use base::SessionId;
@@ -10,14 +11,14 @@ use rustc_hash::FxHashMap;
 use std::collections::VecDeque;
 use wire::{OpCode, Txn};
 
-/// A request of a replica's client that is not answered.
+/// An unanswered request of a replica's client.
 #[derive(Debug)]
 pub(super) enum Waiting {
-    /// It was forwarded, and waits for its transaction.
+    /// Forwarded, and waiting for its transaction.
     Write { origin: Asked },
-    /// It was forwarded, and waits for the primary's answer to the sync with this number.
+    /// Forwarded, and waiting for the primary's response to the sync with this number.
     Sync { number: u64, origin: Asked, body: Box<[u8]> },
-    /// Its answer is known, and waits for its turn.
+    /// The reply is known, and waits for the earlier requests.
     Answer { origin: Asked, err: i32 },
 }
 
@@ -31,22 +32,22 @@ impl Waiting {
     }
 }
 
-/// The requests that wait, by session, oldest first.
+/// The waiting requests, by session, oldest first.
 #[derive(Debug, Default)]
 pub(super) struct Queues {
     queues: FxHashMap<SessionId, VecDeque<Waiting>>,
-    /// Empty queues, whose memory is used again.
+    /// Empty queues, kept to reuse their allocations.
     spare: Vec<VecDeque<Waiting>>,
     len: usize,
 }
 
 impl Queues {
-    /// How many requests wait in all.
+    /// The total number of waiting requests.
     pub(super) fn len(&self) -> usize {
         self.len
     }
 
-    /// Whether the session waits for something.
+    /// Whether the session has a waiting request.
     pub(super) fn has(&self, session: SessionId) -> bool {
         self.queues.contains_key(&session)
     }
@@ -58,8 +59,8 @@ impl Queues {
         *len += 1;
     }
 
-    /// Takes out the write that this transaction answers. Requests before it can be answered now:
-    /// the transaction shows that the primary has handled everything that was sent before it.
+    /// Removes the write that this transaction answers. Earlier requests become ready, because the
+    /// transaction shows that the primary has handled everything sent before it.
     pub(super) fn take(
         &mut self,
         session: SessionId,
@@ -82,8 +83,8 @@ impl Queues {
         Some(origin)
     }
 
-    /// Gives the answers at the front of the session's queue that wait for nothing any more.
-    /// `synced` is how many syncs the primary has answered.
+    /// Releases the replies at the front of the session's queue that are ready. `synced` is the
+    /// number of syncs that the primary has answered.
     pub(super) fn release(&mut self, session: SessionId, synced: u64, ready: &mut Vec<Ready>) {
         let Some(queue) = self.queues.get_mut(&session) else { return };
         while let Some(waiting) = queue.pop_front_if(|waiting| match waiting {
@@ -108,8 +109,8 @@ impl Queues {
     }
 }
 
-/// Whether this transaction can be the outcome of the operation. Equal numbers are not enough:
-/// clients may use them again, and servers use 0 for their own requests.
+/// Whether this transaction can be the outcome of the operation. Matching cxids are not enough:
+/// clients may reuse them, and servers use 0 for their own requests.
 fn is_outcome(txn: &Txn<'_>, op: OpCode) -> bool {
     match txn {
         Txn::Error(_) => true,
@@ -126,6 +127,6 @@ fn is_outcome(txn: &Txn<'_>, op: OpCode) -> bool {
     }
 }
 
-/// How many empty queues are kept: for so many sessions that have something under way at the same
-/// time.
+/// The maximum number of spare queues, enough for this many sessions with requests in flight at
+/// once.
 const SPARE_MAX: usize = 1 << 10;

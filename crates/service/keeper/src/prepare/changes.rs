@@ -1,9 +1,12 @@
-//! What is proposed but not yet applied: the tree as it will be, where it differs.
+//! Changes that are proposed but not yet applied: an overlay that shows the future state of the
+//! tree.
 //!
-//! One entry per change, in the order of the transactions; an index leads from a path to its
-//! latest. Paths lie in one buffer, so that a change allocates nothing once the buffers have grown.
-//! Invariants: the index names the last entry of a path, and only entries that are there; an entry
-//! goes when its transaction is applied; without an entry the tree speaks for itself.
+//! There is one entry per change, in transaction order, and an index from each path to its latest
+//! entry. Paths are stored in one buffer, so a change allocates nothing once the buffers have
+//! grown.
+//! Invariants: the index points to the last entry of a path, and only to existing entries; an entry
+//! is removed when its transaction is applied; for a path without an entry, the tree is
+//! authoritative.
 
 use crate::Config;
 use base::Zxid;
@@ -16,49 +19,49 @@ use std::sync::Arc;
 use tree::{DigestPrefix, Foreseen, Neighbourhood, NodeHint, NodeIndex, Tree, digest_of};
 use wire::{Acl, ErrorCode, StatPersisted};
 
-/// A node as it will be when everything that was proposed is applied.
+/// A znode as it will be once all proposals are applied.
 #[derive(Clone, Debug)]
 pub(crate) struct Pending {
     pub(crate) stat: StatPersisted,
     pub(crate) children: i64,
-    /// The size of the data in bytes. For a node of the tree it is 0 if no quota is enforced, since
-    /// nothing needs it then.
+    /// The size of the data in bytes. For a znode loaded from the tree it is 0 unless quotas are
+    /// enforced, since nothing else needs it.
     pub(crate) data_size: i64,
     pub(crate) acl: AclState,
-    /// What the node contributes to the digest of the tree; 0 if there are no digests.
+    /// The znode's contribution to the tree digest; 0 if digests are disabled.
     pub(crate) digest: u32,
-    /// The digest of everything but the stat, from which a new one can be computed.
+    /// The digest of everything but the stat, from which a new digest can be computed.
     pub(crate) prefix: Prefix,
-    /// Where the tree has the node, if it has it.
+    /// The znode's location in the tree, if it exists there.
     pub(crate) hint: Option<NodeHint>,
 }
 
-/// The access list of a pending node.
+/// The ACL of a pending znode.
 #[derive(Clone, Debug)]
 pub(crate) enum AclState {
-    /// Everyone may do everything.
+    /// The open ACL: all permissions for every client.
     Open,
-    /// The list of this node in the tree.
+    /// The ACL of this znode in the tree.
     InTree(NodeIndex),
-    /// A list that the tree does not have yet.
+    /// An ACL that the tree does not have yet.
     New(Arc<[Acl]>),
 }
 
-/// The part of a node's digest that comes from its path and its data.
+/// The part of a znode's digest that covers its path and data.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Prefix {
-    /// No digests are kept.
+    /// Digests are disabled.
     Off,
-    /// That of this node in the tree; it is computed when it is needed.
+    /// The prefix of this znode in the tree, computed on demand.
     InTree(NodeIndex),
-    /// It was mixed into the digest behind the stat, and is not kept apart.
+    /// Not stored separately, but recoverable from the full digest and the stat.
     Behind,
-    /// It is known.
+    /// Already computed.
     Known(DigestPrefix),
 }
 
 impl Pending {
-    /// Computes the digest of a node that is new or has new data.
+    /// Computes the digest of a znode that is new or has new data.
     pub(crate) fn seal(&mut self, path: &str, data: Option<&[u8]>) {
         if !matches!(self.prefix, Prefix::Off) {
             self.prefix = Prefix::Behind;
@@ -85,7 +88,7 @@ impl Pending {
     }
 }
 
-/// Where a path is in the index, so that a change need not search it again. It holds until the next
+/// A path's position in the index, so that a change need not look it up again. Valid until the next
 /// change of that path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Place {
@@ -94,37 +97,37 @@ pub(crate) struct Place {
     latest: Option<u64>,
 }
 
-/// One change of one node.
+/// One change to one znode.
 #[derive(Debug)]
 struct Entry {
-    /// The transaction that makes it.
+    /// The transaction that makes the change.
     zxid: Zxid,
-    /// The position of its path among all bytes that were ever put into [`Changes::paths`].
+    /// The position of its path, counted over all bytes ever appended to [`Changes::paths`].
     path: Range<usize>,
     /// The position of the path in the index before this change.
     before: Place,
-    /// The node after it; `None` if it is deleted.
+    /// The znode after the change; `None` if it is deleted.
     node: Option<Pending>,
 }
 
-/// All changes that are proposed and not applied, in the order of their transactions.
+/// All changes that are proposed and not yet applied, in transaction order.
 #[derive(Debug, Default)]
 pub(crate) struct Changes {
     entries: VecDeque<Entry>,
-    /// The number of `entries[0]`. Numbers are not used again.
+    /// The number of `entries[0]`. Numbers are never reused.
     first: u64,
     /// The index: for each path the number of its latest change.
     latest: HashTable<u64>,
-    /// The paths of all changes, one behind the other.
+    /// The paths of all changes, concatenated.
     paths: Vec<u8>,
-    /// How many bytes were ever removed from the front of `paths`.
+    /// The total number of bytes removed from the front of `paths`.
     paths_start: usize,
-    /// The digest of the tree after all of them; `None` while there are none.
+    /// The tree digest after all pending changes; `None` while there are none.
     digest: Option<u64>,
-    /// The state to go back to if the present multi fails.
+    /// The state to roll back to if the current multi fails.
     undo: Option<Undo>,
-    /// The parent that was found last in the tree. The next request is often for another child of
-    /// it, and then saves the walk from the root.
+    /// The parent that was last looked up in the tree. The next request is often for a sibling,
+    /// which then skips the walk from the root.
     near: Neighbourhood,
 }
 
@@ -135,12 +138,12 @@ struct Undo {
 }
 
 impl Changes {
-    /// Takes over the parent that the tree has found last, or gives it back: see [`Tree::swap_near`].
+    /// Swaps the cached parent with the tree's: see [`Tree::swap_near`].
     pub(crate) fn swap_near(&mut self, tree: &mut Tree) {
         tree.swap_near(&mut self.near);
     }
 
-    /// The node as it will be, if it will exist.
+    /// The znode after all pending changes, if it will exist.
     #[inline]
     pub(crate) fn get(
         &mut self,
@@ -167,7 +170,7 @@ impl Changes {
         Ok((pending, place))
     }
 
-    /// Where a path is in the index whose node will not exist; `None` if the node will.
+    /// The path's position in the index if the znode will not exist; `None` if it will.
     pub(crate) fn vacant(&mut self, tree: &Tree, path: &str) -> Option<Place> {
         let place = self.place(canonical(path));
         let exists = match self.at(place) {
@@ -177,9 +180,9 @@ impl Changes {
         (!exists).then_some(place)
     }
 
-    /// The paths that will exist with their stats, and those that will not.
+    /// Each changed path with its future state; `None` for a znode that will be deleted.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&str, Option<&Pending>)> {
-        // In the order of the transactions, a path at its latest one: never in the index's order.
+        // In transaction order, each path at its latest change. Never in hash table order.
         (self.first..).zip(&self.entries).filter_map(|(number, entry)| {
             let path = self.path(entry);
             let is_latest = self.number_of(entry.before.hash, path) == Some(number);
@@ -187,8 +190,8 @@ impl Changes {
         })
     }
 
-    /// Notes that the node will be `node` after the transaction `zxid`. `old_digest` is what the
-    /// node has contributed until now, and `place` is where its path was found or missed.
+    /// Records that the znode will be `node` after transaction `zxid`. `old_digest` is the znode's
+    /// previous contribution to the digest, and `place` is the result of looking up its path.
     pub(crate) fn put(
         &mut self,
         tree: &Tree,
@@ -218,12 +221,12 @@ impl Changes {
         }
     }
 
-    /// The digest of the tree when everything that was proposed is applied.
+    /// The tree digest once all proposals are applied.
     pub(crate) fn digest(&self, tree: &Tree) -> u64 {
         self.digest.unwrap_or_else(|| tree.digest())
     }
 
-    /// What the next transaction to be applied, at `zxid`, does to each node.
+    /// The effect on each znode of the next transaction to be applied, at `zxid`.
     pub(crate) fn foreseen(&self, zxid: Zxid) -> impl Iterator<Item = Foreseen> {
         self.entries.iter().take_while(move |entry| entry.zxid == zxid).map(|entry| {
             let node = entry.node.as_ref();
@@ -231,11 +234,11 @@ impl Changes {
         })
     }
 
-    /// Drops the changes up to `zxid`: the tree holds them now.
+    /// Drops the changes up to `zxid`, which the tree now contains.
     pub(crate) fn applied(&mut self, zxid: Zxid) {
         let mut count = 0;
         for entry in self.entries.iter().take_while(|entry| entry.zxid <= zxid) {
-            // The index is told apart by number alone: its latest entry may be a later one.
+            // Match by number only, because the index may point to a later entry of the path.
             let number = self.first + count as u64;
             let hash = entry.before.hash;
             if let Ok(found) = self.latest.find_entry(hash, |other| *other == number) {
@@ -260,13 +263,13 @@ impl Changes {
         }
     }
 
-    /// Drops all changes: the tree holds them now.
+    /// Drops all changes, which the tree now contains.
     #[inline]
     pub(crate) fn clear(&mut self) {
         self.first += self.entries.len() as u64;
         self.entries.clear();
         if !self.latest.is_empty() {
-            // Clearing costs as much as the index has room, so it must not keep that of a large multi.
+            // Clearing takes time proportional to capacity, so drop the capacity of a large multi.
             if self.latest.capacity() > INDEX_CLEARED_MAX {
                 self.latest = HashTable::new();
             }
@@ -278,7 +281,7 @@ impl Changes {
         self.paths.shrink_to(PATHS_KEPT_BYTES);
     }
 
-    /// Changes from now on can be taken back.
+    /// Sets a rollback point for the following changes.
     pub(crate) fn begin(&mut self) {
         self.undo = Some(Undo { entries: self.entries.len(), digest: self.digest });
     }
@@ -288,7 +291,7 @@ impl Changes {
         self.undo = None;
     }
 
-    /// Takes back the changes since [`Changes::begin`].
+    /// Rolls back the changes since [`Changes::begin`].
     pub(crate) fn roll_back(&mut self) {
         let Some(undo) = self.undo.take() else { return };
         while self.entries.len() > undo.entries {
@@ -306,13 +309,13 @@ impl Changes {
         self.digest = undo.digest;
     }
 
-    /// Searches a path, in its canonical form.
+    /// Looks up a path, which must be in canonical form.
     fn place(&self, path: &str) -> Place {
         let hash = hash(path);
         Place { hash, latest: self.number_of(hash, path) }
     }
 
-    /// The latest change of the path there.
+    /// The latest change of the path at this position.
     fn at(&self, place: Place) -> Option<&Entry> {
         place.latest.map(|number| &self.entries[at(self.first, number)])
     }
@@ -335,7 +338,8 @@ impl Changes {
     }
 }
 
-/// The index in `entries` of the entry with that number, if the first one has the number `first`.
+/// The index in `entries` of the entry with this number, given that the first entry has the number
+/// `first`.
 fn at(first: u64, number: u64) -> usize {
     usize::try_from(number - first).expect("fewer entries than bytes of memory")
 }
@@ -346,12 +350,12 @@ fn hash(path: &str) -> u64 {
     hasher.finish()
 }
 
-/// The root has one name here.
+/// Normalizes the root, `/`, to the empty path.
 fn canonical(path: &str) -> &str {
     if path == "/" { "" } else { path }
 }
 
 /// How many bytes the paths of applied changes may take before they are removed.
 const PATHS_KEPT_BYTES: usize = 64 << 10;
-/// An index with room for more changes is dropped in place of being cleared.
+/// An index with a larger capacity is dropped instead of cleared.
 const INDEX_CLEARED_MAX: usize = 256;

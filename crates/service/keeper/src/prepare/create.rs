@@ -1,4 +1,4 @@
-//! The four creates.
+//! Prepares the four create operations.
 
 use super::{AclState, Outcome, Pending, Prefix, Preparation, parent_of, put, size};
 use auth::Fixed;
@@ -45,7 +45,7 @@ impl Preparation<'_> {
             return Err(ErrorCode::NoChildrenForEphemerals);
         }
         self.check_quota(&path, size(request.data), 1)?;
-        // Like the apply step: the count is only ever raised, and pzxid moves with it.
+        // As in the apply step: cversion only ever increases, and pzxid changes with it.
         let parent_cversion = parent.stat.cversion.wrapping_add(1);
         let old_digest = parent.digest;
         parent.children += 1;
@@ -70,11 +70,11 @@ impl Preparation<'_> {
         Ok(put(out, &Txn::Create(create), in_multi))
     }
 
-    /// Refuses a sequential node because its parent has given out all numbers.
+    /// Rejects a sequential znode because its parent's sequence numbers are exhausted.
     ///
-    /// Transactions can only raise the parent's count, and there is nothing above the last number.
-    /// If that were given again after its node was deleted, two clients could hold the same lock.
-    /// ZooKeeper does that, and returns this error only while the node exists.
+    /// Transactions can only increase the parent's counter, and it is at its maximum. If the last
+    /// number were reused after its znode was deleted, two clients could hold the same lock.
+    /// ZooKeeper does reuse it, and returns this error only while the znode exists.
     #[cold]
     fn refuse_number(&mut self, parent: &str) -> ErrorCode {
         let path = if parent.is_empty() { "/" } else { parent }.to_owned();
@@ -82,7 +82,7 @@ impl Preparation<'_> {
         ErrorCode::NodeExists
     }
 
-    /// The kind of node that the operation and the flags ask for together.
+    /// The kind of znode that the operation and the flags together request.
     pub(super) fn create_mode(
         &self,
         op: OpCode,
@@ -97,9 +97,9 @@ impl Preparation<'_> {
         if !ttl_fits {
             return Err(ErrorCode::BadArguments);
         }
-        // Operation and flags can contradict each other. ZooKeeper then logs a record that
-        // its own apply step cannot take, or a node of another kind than it promised; here a
-        // container is one by either of them, and a TTL node by both.
+        // The operation and the flags can contradict each other. ZooKeeper then logs a record that
+        // its own apply step cannot handle, or creates a different kind of znode than it reported.
+        // Here either of them makes a container, and a TTL znode needs both.
         if op == OpCode::CreateTtl && !mode.ttl {
             return Err(ErrorCode::BadArguments);
         }
@@ -158,7 +158,7 @@ impl Preparation<'_> {
     }
 }
 
-/// The access list in the form that records have, written into `raw`.
+/// Encodes the ACL into `raw` in the format that records use.
 pub(super) fn raw_list<'a>(list: &[Acl], raw: &'a mut Vec<u8>) -> Acls<'a> {
     jute::put_int(raw, i32::try_from(list.len()).expect("counts are bounded by frames"));
     list.iter().for_each(|acl| acl.encode(raw));

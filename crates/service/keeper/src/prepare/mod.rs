@@ -1,8 +1,9 @@
-//! `prepare`: validates a write against the tree and all that is pending, and turns it into a
-//! transaction that every replica applies without a question.
+//! `prepare`: validates a write against the tree and all pending changes, and turns it into a
+//! transaction that every replica applies without further checks.
 //!
-//! In: the tree, the changes that are proposed but not applied, a request. Out: a transaction's
-//! body and its pending changes, or the error in ZooKeeper's order of checks.
+//! In: the tree, the changes that are proposed but not applied, a request.
+//! Out: a transaction's body and its pending changes, or the first error in ZooKeeper's order of
+//! checks.
 //! Invariant: a failed request leaves no pending change behind.
 //! Source: ZooKeeper's `PrepRequestProcessor`.
 
@@ -33,27 +34,27 @@ pub(crate) struct Preparation<'a> {
     pub(crate) changes: &'a mut Changes,
     /// The zxid that the transaction will have.
     pub(crate) zxid: Zxid,
-    /// The time that is written into nodes.
+    /// The time that is written into znodes.
     pub(crate) time: WallTime,
     pub(crate) session: SessionId,
-    /// Whether requests of this session are accepted from where it came.
+    /// Whether this session's requests are accepted from the member that sent this one.
     pub(crate) session_state: Result<(), ErrorCode>,
-    /// Whether it may create ephemeral nodes as well.
+    /// Whether the session may also create ephemeral znodes.
     pub(crate) ephemeral_state: Result<(), ErrorCode>,
     pub(crate) ids: &'a Ids,
     pub(crate) members: AskMembers<'a>,
-    /// Whether a change of the members is pending.
+    /// Whether a reconfiguration is pending.
     pub(crate) reconfiguring: bool,
-    /// What an operator should know of this request, for example that it exceeds a soft quota.
+    /// Events for the operator, for example that the request exceeds a soft quota.
     pub(crate) events: &'a mut Vec<Event>,
 }
 
 type Outcome<T = ()> = Result<T, ErrorCode>;
 
 impl Preparation<'_> {
-    /// Appends the whole transaction: the header, what `prepare` writes, and the digest. A request
-    /// that fails is a transaction as well, which tells all members of the error. Returns the type
-    /// of the transaction.
+    /// Appends the whole transaction: the header, the body that `prepare` writes, and the digest. A
+    /// failed request also becomes a transaction, which carries the error to all members. Returns
+    /// the type of the transaction.
     pub(crate) fn transaction(
         &mut self,
         header: &TxnHeader,
@@ -80,7 +81,7 @@ impl Preparation<'_> {
         }
     }
 
-    /// The digest of the tree when everything that was proposed is applied.
+    /// The tree digest once all proposals are applied.
     fn digest(&self) -> Option<TxnDigest> {
         self.config.digest.then(|| TxnDigest {
             version: TxnDigest::VERSION,
@@ -96,14 +97,15 @@ impl Preparation<'_> {
         validate_path(path).map_err(|_| ErrorCode::BadArguments)
     }
 
-    /// The node with all pending changes, and where its path is in their index.
+    /// The znode after all pending changes, and its path's position in their index.
     #[inline]
     fn node(&mut self, path: &str) -> Outcome<(Pending, Place)> {
         self.changes.get(self.tree, path, self.config)
     }
 
-    /// As `node`, for a path that was not checked. A node that is found has a valid path, since
-    /// creates check theirs; only the empty path must be refused, for it would find the root.
+    /// Like `node`, for a path that was not validated. An existing znode has a valid path, since
+    /// creates validate theirs. Only the empty path must be rejected, because it would resolve to
+    /// the root.
     #[inline]
     fn named(&mut self, path: &str) -> Outcome<(Pending, Place)> {
         let found = self.node(path);
@@ -113,8 +115,8 @@ impl Preparation<'_> {
         found
     }
 
-    /// The access list as it is stored: without duplicates, and with the client's identities in
-    /// place of `auth`.
+    /// The ACL as it is stored: without duplicates, and with the client's identities in place of
+    /// `auth`.
     fn fix_up<'b>(&self, acl: Option<Acls<'b>>) -> Outcome<Fixed<'b>> {
         self.config.auth.fix_up(acl, self.ids).map_err(|invalid| match invalid {
             InvalidAcl::Refused => ErrorCode::InvalidAcl,
@@ -132,7 +134,7 @@ impl Preparation<'_> {
         if allowed { Ok(()) } else { Err(ErrorCode::NoAuth) }
     }
 
-    /// Refuses what a hard quota forbids, and reports what exceeds a soft one.
+    /// Rejects a write that exceeds a hard quota, and reports one that exceeds a soft quota.
     fn check_quota(&mut self, path: &str, bytes: i64, count: i64) -> Outcome {
         if !self.config.enforce_quota {
             return Ok(());
@@ -159,7 +161,7 @@ impl Preparation<'_> {
     }
 }
 
-/// The next version of something that has `current` and is asked to have `expected`.
+/// Checks `current` against the request's `expected` version, and returns the next version.
 fn next_version(current: i32, expected: i32) -> Outcome<i32> {
     if expected != -1 && expected != current {
         return Err(ErrorCode::BadVersion);
@@ -186,7 +188,7 @@ fn size(data: Option<&[u8]>) -> i64 {
     data.map_or(0, |data| i64::try_from(data.len()).unwrap_or(i64::MAX))
 }
 
-/// The text before the last slash, which must be there; empty for children of the root.
+/// The text before the last slash, which is required; empty for children of the root.
 fn parent_of(path: &str) -> Outcome<&str> {
     match wire::parent_and_name(path) {
         Some((parent, _)) if !path.contains('\0') => Ok(parent),

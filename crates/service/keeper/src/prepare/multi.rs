@@ -1,4 +1,4 @@
-//! One request as a whole: the single operations by their number, and the multi.
+//! Prepares a whole request: dispatches single operations by opcode, and handles multi.
 
 use super::{Outcome, Preparation};
 use jute::{Decode, Error, Reader, put_int};
@@ -7,7 +7,7 @@ use wire::{
     OpCode, ReconfigRequest, SetAclRequest, SetDataRequest, Txn,
 };
 
-/// A multi's operation, read.
+/// A decoded operation of a multi.
 enum SubRequest<'a> {
     Create(OpCode, CreateRequest<'a>),
     Delete(DeleteRequest<'a>),
@@ -59,8 +59,8 @@ impl Preparation<'_> {
         }
     }
 
-    /// Why a create cannot be read: if nothing but its path is null, its flags are complained of
-    /// first.
+    /// The error for a create that cannot be decoded. If the only problem is a null path, invalid
+    /// flags are reported first.
     fn malformed_create(&self, op: OpCode, body: &[u8]) -> ErrorCode {
         let mut r = Reader::with_length_max(body, self.config.field_size_max);
         let mut without_path = || -> Result<CreateRequest<'_>, Error> {
@@ -74,8 +74,8 @@ impl Preparation<'_> {
         flaw.unwrap_or(ErrorCode::MarshallingError)
     }
 
-    /// All operations or none. A failed one is a transaction all the same: it tells every
-    /// replica what the results are.
+    /// Prepares all operations or none. A failed multi is still a transaction, which carries the
+    /// results to every replica.
     fn multi(&mut self, request: Reader<'_>, out: &mut Vec<u8>) -> Outcome<OpCode> {
         let requests = read(read_multi(request))?;
         put_int(out, i32::try_from(requests.len()).expect("counts are bounded by frames"));
@@ -89,7 +89,7 @@ impl Preparation<'_> {
             let start = out.len();
             if let Err(code) = self.sub_request(request, out) {
                 if code == ErrorCode::MarshallingError {
-                    self.changes.roll_back(); // no result of one operation: the request is no multi
+                    self.changes.roll_back(); // the whole request is malformed, not one operation
                     return Err(code);
                 }
                 out.truncate(start);
@@ -115,7 +115,7 @@ impl Preparation<'_> {
     }
 }
 
-/// Whether a write is to make an ephemeral node, as far as it can be read.
+/// Whether a write would create an ephemeral znode. False if it cannot be decoded.
 pub(crate) fn makes_ephemeral(op: OpCode, body: &[u8], length_max: usize) -> bool {
     let mut r = Reader::with_length_max(body, length_max);
     let is_create = |op| matches!(op, OpCode::Create | OpCode::Create2);
@@ -132,7 +132,7 @@ pub(crate) fn makes_ephemeral(op: OpCode, body: &[u8], length_max: usize) -> boo
     is_create(op) && CreateRequest::decode(&mut r).is_ok_and(|request| is_ephemeral(&request))
 }
 
-/// Reads all operations: one that a multi may not hold makes the whole request malformed.
+/// Decodes all operations. One that is not allowed in a multi makes the whole request malformed.
 fn read_multi(request: Reader<'_>) -> Result<Vec<SubRequest<'_>>, Error> {
     let mut ops = MultiIter::new(request);
     let mut requests = Vec::with_capacity(REQUESTS_EXPECTED);
@@ -152,7 +152,7 @@ fn read_multi(request: Reader<'_>) -> Result<Vec<SubRequest<'_>>, Error> {
     Ok(requests)
 }
 
-/// A create without a time to live: inside a multi its flags are looked at when it is read.
+/// Decodes a create without a TTL. Inside a multi its flags are validated during decoding.
 pub(crate) fn decode_create_in_multi<'a>(r: &mut Reader<'a>) -> Result<CreateRequest<'a>, Error> {
     let request = CreateRequest::decode(r)?;
     if CreateMode::from_flags(request.flags).is_none_or(|mode| mode.ttl) {
@@ -161,7 +161,7 @@ pub(crate) fn decode_create_in_multi<'a>(r: &mut Reader<'a>) -> Result<CreateReq
     Ok(request)
 }
 
-/// A setData, whose path inside a multi may not be null.
+/// Decodes a setData. Inside a multi its path must not be null.
 pub(crate) fn decode_set_data_in_multi<'a>(
     r: &mut Reader<'a>,
 ) -> Result<SetDataRequest<'a>, Error> {
@@ -169,7 +169,7 @@ pub(crate) fn decode_set_data_in_multi<'a>(
     Ok(SetDataRequest { path, data: r.buffer()?, version: r.int()? })
 }
 
-/// Operations that most multis do not exceed.
+/// The number of operations that most multis do not exceed.
 const REQUESTS_EXPECTED: usize = 16;
 
 fn read<T>(read: Result<T, Error>) -> Outcome<T> {

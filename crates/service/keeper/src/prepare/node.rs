@@ -1,4 +1,4 @@
-//! Writes to a node that exists: delete, setData, setACL, check, and the reaper's delete.
+//! Writes to an existing znode: delete, setData, setACL, check, and the reaper's delete.
 
 use super::create::raw_list;
 use super::{
@@ -31,8 +31,8 @@ impl Preparation<'_> {
         Ok(put(out, &Txn::Delete { path: path.into(), by_reaper: false }, in_multi))
     }
 
-    /// The server's own delete of an empty container or an expired node: the node may have got a
-    /// child, or have been replaced, since it was found.
+    /// Prepares the server's own delete of an empty container or an expired znode. The znode may
+    /// have gained a child, or been replaced, since it was found.
     pub(crate) fn reap(&mut self, path: &str, out: &mut Vec<u8>) -> Outcome<OpCode> {
         let parent_path = deletable(path)?;
         let parent = self.node(parent_path)?;
@@ -48,7 +48,7 @@ impl Preparation<'_> {
         Ok(put(out, &Txn::Delete { path: path.into(), by_reaper: true }, false))
     }
 
-    /// Notes that the node goes, and what that does to its parent.
+    /// Records the deletion of the znode, and its effect on the parent.
     pub(super) fn remove(
         &mut self,
         (path, (node, place)): (&str, &(Pending, Place)),
@@ -113,7 +113,7 @@ impl Preparation<'_> {
         Ok(put(out, &Txn::SetAcl { path: path.into(), acl, version }, false))
     }
 
-    /// check, which only a multi may hold.
+    /// Prepares a check, which is only allowed in a multi.
     pub(super) fn check(
         &mut self,
         request: &CheckVersionRequest<'_>,
@@ -128,7 +128,7 @@ impl Preparation<'_> {
     }
 }
 
-/// The parent's path of a node that may be deleted.
+/// The path of the znode's parent, if the znode may be deleted.
 fn deletable(path: &str) -> Outcome<&str> {
     const KEPT: [&str; 4] = ["/", "/zookeeper", "/zookeeper/quota", "/zookeeper/config"];
     if KEPT.contains(&path) {

@@ -1,14 +1,14 @@
-//! reconfig: the primary turns a change of the members into the text of the next configuration.
+//! reconfig: the primary turns a reconfiguration request into the text of the next configuration.
 //!
-//! The zxid of the transaction is the configuration's version. The node is written without a
-//! version of its own, as ZooKeeper does: it keeps -1.
+//! The zxid of the transaction is the configuration's version. As in ZooKeeper, the znode's own
+//! version is not incremented: it stays -1.
 
 use super::{Outcome, Preparation, WRITE, put, size};
 use tree::CONFIG_PATH;
 use wire::quorum::{Membership, Rules};
 use wire::{ErrorCode, OpCode, ReconfigRequest, Txn};
 
-/// The version that the configuration's node always has.
+/// The constant version of the configuration znode.
 const VERSION: i32 = -1;
 
 impl Preparation<'_> {
@@ -52,7 +52,7 @@ impl Preparation<'_> {
     }
 }
 
-/// The members after a change.
+/// The membership after the reconfiguration.
 pub(crate) fn next_members(
     request: &ReconfigRequest<'_>,
     last_seen: &Membership,

@@ -1,4 +1,4 @@
-//! The end of a session.
+//! Prepares the closing of a session.
 
 use super::{Outcome, Preparation, put};
 use base::SessionId;
@@ -6,7 +6,7 @@ use jute::Reader;
 use wire::{OpCode, OwnerKind, Strings, Txn};
 
 impl Preparation<'_> {
-    /// closeSession: lists what goes with the session, in the order in which it goes.
+    /// closeSession: lists the session's ephemeral znodes, in deletion order.
     pub(crate) fn close_session(&mut self, out: &mut Vec<u8>) -> Outcome<OpCode> {
         let paths = self.ephemerals(self.session);
         for path in &paths {
@@ -26,8 +26,8 @@ impl Preparation<'_> {
         Ok(put(out, &Txn::CloseSession { paths: listed }, false))
     }
 
-    /// The session's ephemeral nodes once all that is pending is applied, children of one parent
-    /// in the order of their names.
+    /// The session's ephemeral znodes once all pending changes are applied, with siblings in name
+    /// order.
     fn ephemerals(&self, session: SessionId) -> Vec<String> {
         let mut paths: std::collections::BTreeSet<String> = self.tree.ephemerals(session).collect();
         for (path, node) in self.changes.iter() {
@@ -35,7 +35,7 @@ impl Preparation<'_> {
             if owner == Some(OwnerKind::Ephemeral(session)) {
                 paths.insert(path.to_owned());
             } else {
-                paths.remove(path); // it will be gone, or another's
+                paths.remove(path); // it will be deleted, or have another owner
             }
         }
         paths.into_iter().collect()

@@ -1,14 +1,14 @@
-//! When sessions expire: deadlines in buckets of one tick.
+//! Session expiry: deadlines in buckets of one tick.
 //!
 //! ```text
 //! tick        10          11      12          13
 //! sessions    7, 9        -       3           12
-//!             ^ due: 7 was heard lately and moves to tick 13; 9 was not, and expires
+//!             ^ due: 7 was recently active and moves to tick 13; 9 was not, and expires
 //! ```
-//! Nothing is moved when a client is heard: its connection notes the time. Only when a bucket is
-//! due, each of its sessions is looked up there. So a request costs the member nothing. Replicas
-//! report to the primary which clients they have heard. Invariant: every open session that is not
-//! closing is in exactly one bucket.
+//! Client activity moves nothing; the connection only records the time. When a bucket is due, the
+//! member looks up that time for each session in it, so a request costs the member nothing.
+//! Replicas report their clients' activity to the primary.
+//! Invariant: every open session that is not closing is in exactly one bucket.
 
 use base::{ConnectionId, SessionId, Time};
 use broadcast::LinkId;
@@ -17,42 +17,42 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use wire::ErrorCode;
 
-/// Where the requests of a session come from. Requests from elsewhere are refused: the client has
-/// moved on, and they could be ordered before or behind what it has asked for there.
+/// The member that a session's requests must arrive from. Other requests are rejected: the client
+/// has moved, and they could be reordered with its requests on the new member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Owner {
-    /// From connections of this member.
+    /// A connection of this member.
     Here,
-    /// From a replica, as long as this connection to it lasts.
+    /// A replica, for as long as this link to it lasts.
     Link(LinkId),
 }
 
-/// A session as this member knows it: its time-out, its connection, and when its client was heard.
+/// This member's record of a session: its timeout, its connection, and its last activity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Liveness {
-    /// How long the session may be silent, as its present connection has agreed.
+    /// The session timeout, as negotiated on the current connection.
     pub timeout: Duration,
-    /// The connection of this member that it is on, if there is one.
+    /// The session's connection on this member, if any.
     pub connection: Option<ConnectionId>,
-    /// Where its requests come from, once that is known. Only the primary uses it.
+    /// The source of the session's requests, once known. Only the primary uses it.
     pub owner: Option<Owner>,
-    /// When its client was last heard, as far as the member knows.
+    /// When the client was last active, as far as this member knows.
     pub last_heard: Time,
-    /// Whether its end is under way. It can make no requests any more.
+    /// Whether the session is being closed. It can make no more requests.
     pub closing: bool,
     /// The bucket of its deadline.
     bucket: u64,
-    /// Whether its time was over when its connection had ended, but the connection has not reported
-    /// yet when it last heard the client.
+    /// Whether expiry was postponed because the session's connection has closed but has not yet
+    /// reported the client's last activity.
     awaits_word: bool,
 }
 
-/// The connection that a session is on, as this member sees it.
+/// Where a session is connected, as this member sees it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Place {
-    /// The connection of this member that it is on, if there is one.
+    /// The session's connection on this member, if any.
     pub connection: Option<ConnectionId>,
-    /// Where its requests come from, if that is known.
+    /// The source of the session's requests, if known.
     pub owner: Option<Owner>,
 }
 
@@ -75,12 +75,12 @@ impl Place {
 pub struct Expiry {
     tick_ms: u64,
     sessions: FxHashMap<SessionId, Liveness>,
-    /// The sessions whose deadlines fall into the same tick, by the number of that tick.
+    /// The sessions whose deadlines fall into the same tick, by tick number.
     buckets: BTreeMap<u64, BTreeSet<SessionId>>,
 }
 
 impl Expiry {
-    /// Without sessions. Deadlines are rounded up to multiples of `tick`.
+    /// Creates an empty tracker. Deadlines are rounded up to multiples of `tick`.
     #[must_use]
     pub fn new(tick: Duration) -> Expiry {
         let tick_ms = u64::try_from(tick.as_millis()).unwrap_or(u64::MAX).max(1);
@@ -99,8 +99,8 @@ impl Expiry {
         self.sessions.get(&session).is_some_and(|s| !s.closing)
     }
 
-    /// Whether the session's requests may come from `owner`. If none was known, this one is from
-    /// now on.
+    /// Checks that `owner` may send the session's requests. If the session has no owner yet,
+    /// `owner` becomes its owner.
     ///
     /// # Errors
     /// [`ErrorCode::SessionExpired`] or [`ErrorCode::SessionMoved`].
@@ -117,19 +117,19 @@ impl Expiry {
         }
     }
 
-    /// How many sessions there are.
+    /// The number of sessions.
     #[must_use]
     pub fn len(&self) -> usize {
         self.sessions.len()
     }
 
-    /// Whether there are none.
+    /// Whether there are no sessions.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.sessions.is_empty()
     }
 
-    /// Adds a session, or moves it to another place. Its client counts as heard at `now`.
+    /// Adds a session, or moves it to `place`. Its client counts as active at `now`.
     pub fn track(&mut self, session: SessionId, timeout: Duration, place: Place, now: Time) {
         self.remove(session);
         let bucket = bucket_of(now, timeout, self.tick_ms);
@@ -142,13 +142,13 @@ impl Expiry {
         self.buckets.entry(bucket).or_default().insert(session);
     }
 
-    /// Another member has heard the client: it may be silent for `timeout` from `now` on. Ignored
-    /// if the session has ended or is ending.
+    /// Records client activity that another member has reported: the session lives for `timeout`
+    /// from `now`. Ignored if the session is closed or closing.
     pub fn touch(&mut self, session: SessionId, timeout: Duration, now: Time) {
         let Some(liveness) = self.sessions.get_mut(&session).filter(|s| !s.closing) else { return };
         liveness.last_heard = liveness.last_heard.max(now);
         if liveness.timeout == timeout {
-            return; // its bucket finds out when it falls due
+            return; // rescheduled when its bucket is due
         }
         liveness.timeout = timeout;
         let (before, bucket) = (liveness.bucket, bucket_of(now, timeout, self.tick_ms));
@@ -159,15 +159,15 @@ impl Expiry {
         }
     }
 
-    /// Like [`Self::touch`], with the session's present timeout.
+    /// Like [`Self::touch`], with the session's current timeout.
     pub(crate) fn hear(&mut self, session: SessionId, now: Time) {
         if let Some(timeout) = self.sessions.get(&session).map(|liveness| liveness.timeout) {
             self.touch(session, timeout, now);
         }
     }
 
-    /// Gives every session its full time-out from `now` on, where it is. Those whose end was under
-    /// way are open again.
+    /// Restarts every session's timeout at `now`, without changing its connection or owner.
+    /// Sessions that were closing are open again.
     pub(crate) fn begin_anew(&mut self, now: Time) {
         self.buckets.clear();
         for (session, liveness) in &mut self.sessions {
@@ -177,8 +177,9 @@ impl Expiry {
         }
     }
 
-    /// The session's connection is gone, and has last heard the client at `last_heard`. Ignored if
-    /// the session is on another connection; otherwise returns what is known of it.
+    /// Records that the session's connection has closed, with the client last active at
+    /// `last_heard`. Ignored if the session is on another connection; otherwise returns the
+    /// session's record.
     pub fn detach(
         &mut self,
         session: SessionId,
@@ -194,7 +195,7 @@ impl Expiry {
         Some(liveness)
     }
 
-    /// Notes that the session is ending. Returns whether it was open until now.
+    /// Marks the session as closing. Returns whether it was open until now.
     pub fn set_closing(&mut self, session: SessionId) -> bool {
         let Some(liveness) = self.sessions.get_mut(&session) else { return false };
         if std::mem::replace(&mut liveness.closing, true) {
@@ -205,22 +206,22 @@ impl Expiry {
         true
     }
 
-    /// Forgets the session; returns what was known of it.
+    /// Removes the session, and returns its record.
     pub fn remove(&mut self, session: SessionId) -> Option<Liveness> {
         let liveness = self.sessions.remove(&session)?;
         self.leave_bucket(session, liveness.bucket);
         Some(liveness)
     }
 
-    /// The next time at which sessions may expire: all of a bucket at once.
+    /// The next time at which sessions may expire. All sessions of a bucket are checked at once.
     #[must_use]
     pub fn deadline(&self) -> Option<Time> {
         self.buckets.keys().next().map(|&bucket| Time::from_millis(bucket * self.tick_ms))
     }
 
-    /// Takes the sessions that have expired by `now`. `last_heard` gives the time at which a
-    /// connection last heard its client; `None` if the connection is gone, which [`Expiry::detach`]
-    /// will report.
+    /// Takes the sessions that have expired by `now`. `last_heard` returns when a connection last
+    /// received data from its client, or `None` if the connection has closed; [`Expiry::detach`]
+    /// will then report that time.
     pub fn expired(
         &mut self,
         now: Time,
@@ -237,8 +238,8 @@ impl Expiry {
                 if let Some(Some(heard)) = heard {
                     liveness.last_heard = liveness.last_heard.max(heard);
                 }
-                // Of a connection that is gone it is reported in a moment when it last heard the
-                // client; if not, that was reported before the session was known to be on it.
+                // A closed connection is about to report its last activity, so wait one tick. If no
+                // report arrives, it was made before the session was tracked on that connection.
                 let awaits_word = heard == Some(None) && !liveness.awaits_word;
                 liveness.awaits_word = awaits_word;
                 let bucket = if awaits_word {
@@ -273,7 +274,7 @@ impl Expiry {
     }
 }
 
-/// The number of the first tick after the session's time is over.
+/// The number of the first tick after the session's timeout has elapsed.
 fn bucket_of(heard: Time, timeout: Duration, tick_ms: u64) -> u64 {
     (heard + timeout).as_millis() / tick_ms + 1
 }
@@ -325,7 +326,7 @@ mod tests {
         assert_eq!(expiry.expired(Time::from_millis(6000), |_| None), []);
         let expired = expiry.expired(Time::from_millis(7000), |_| None);
         assert_eq!(expired, [(SessionId(7), TIMEOUT)]);
-        // One whose connection was gone before the session was known to be on it.
+        // The connection closed before the session was tracked on it.
         expiry.track(SessionId(8), TIMEOUT, Place::on(ON), Time::from_millis(600));
         assert_eq!(expiry.expired(Time::from_millis(4000), |_| None), []);
         let expired = expiry.expired(Time::from_millis(5000), |_| None);

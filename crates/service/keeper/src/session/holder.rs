@@ -1,12 +1,12 @@
-//! Which member a session is on, over an engine that orders requests.
+//! Tracks which member holds a session, with an engine that orders requests.
 //!
-//! All members must know that in the same way, also one that starts on a snapshot or gets another
-//! member's state. Both have ZooKeeper's form, in which a session is an id and a time-out. So the
-//! time-out itself says it: in its lowest bits are the member and a count of the moves. For that it
-//! is up to a second longer than the client has asked for.
+//! All members must agree on the holder, including a member that starts from a snapshot or a state
+//! transfer. Both use ZooKeeper's format, in which a session is only an id and a timeout. The
+//! timeout therefore encodes the holder: its low bits contain the member and a move counter. This
+//! makes it up to about a second longer than the client requested.
 
-/// The time-out of a session that `member` holds from now on. `before` is what the session had, if
-/// it has been there.
+/// The encoded timeout of a session that `member` now holds. `before` is the session's previous
+/// timeout, if it already existed.
 #[must_use]
 pub(crate) fn held(timeout_ms: i32, member: u8, before: Option<i32>) -> i32 {
     let turn = before.map_or(0, |before| (before >> MEMBER_BITS) + 1) & TURNS;
@@ -16,17 +16,17 @@ pub(crate) fn held(timeout_ms: i32, member: u8, before: Option<i32>) -> i32 {
     if held < least { held + MARKS } else { held }
 }
 
-/// The member that holds a session with this time-out.
+/// The member that holds a session with this timeout.
 #[must_use]
 pub(crate) fn holder(timeout_ms: i32) -> u8 {
     timeout_ms.to_be_bytes()[3]
 }
 
 const MEMBER_BITS: u32 = 8;
-/// The count of moves goes round at four. It tells the end of a session that was proposed before a
-/// move from one that was proposed after it.
+/// The move counter wraps at four. It distinguishes a session close that was proposed before a move
+/// from one proposed after it.
 const TURNS: i32 = 0b11;
-/// How many different marks there are.
+/// The number of distinct combinations of member and move counter.
 const MARKS: i32 = (TURNS + 1) << MEMBER_BITS;
 
 #[cfg(test)]

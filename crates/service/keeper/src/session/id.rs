@@ -1,23 +1,23 @@
-//! Fresh session ids.
+//! Generates new session ids.
 
 use base::{SessionId, WallTime};
 use wire::CONTAINER_OWNER;
 
-/// Makes ids that no session of this ensemble has had: the member's number in the top byte, below
-/// it the time of the start in ms, below that a count.
+/// Generates ids that no session of this ensemble has had: the member's id in the top byte, then
+/// the start time in ms, then a counter.
 #[derive(Debug)]
 pub struct SessionIds {
     next: i64,
 }
 
 impl SessionIds {
-    /// Begins at `started`. This is wall time, which does not begin again when the machine does, as
-    /// ZooKeeper's monotonic clock may.
+    /// Starts at `started`. This is wall time, which does not reset on a reboot as ZooKeeper's
+    /// monotonic clock may.
     #[must_use]
     pub fn new(server_id: u8, started: WallTime) -> SessionIds {
         let time = ((started.0 as u64) << 24) >> 8;
         let next = (time | u64::from(server_id) << 56) as i64;
-        // The first id of server 128 at time 0 would be the mark of container nodes.
+        // The first id of server 128 at time 0 would be the owner value that marks containers.
         SessionIds { next: if next == CONTAINER_OWNER { next + 1 } else { next } }
     }
 

@@ -1,11 +1,12 @@
-//! Sessions as this member sees them: ids, passwords, and when they expire.
+//! Sessions as this member sees them: ids, passwords and expiry.
 //!
-//! Under a primary only that ends sessions. A replica reports at each heartbeat which sessions it
-//! has heard, and asks the primary before a session goes on over a new connection. The primary keeps
-//! each session's owner: itself, or the link to a replica. It refuses requests for the session that
-//! come from elsewhere, and closes the connection that they came from.
+//! If there is a primary, only the primary expires sessions. A replica reports its active sessions
+//! with each heartbeat, and asks the primary before it resumes a session on a new connection. The
+//! primary tracks each session's owner: itself, or the link to a replica. It rejects the session's
+//! requests from any other source, and the client connection that sent them is closed.
 //!
-//! Without a primary the order itself says which member has a session, in the session's time-out.
+//! Without a primary, the log records which member holds a session, encoded in the session's
+//! timeout.
 
 mod expiry;
 mod holder;

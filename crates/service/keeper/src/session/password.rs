@@ -1,5 +1,5 @@
-//! The password of a session: a function of its id that all servers of an ensemble share, so
-//! that a client can move between any of them.
+//! Session passwords. All servers of an ensemble derive a password from the session id in the same
+//! way, so that a client can move between any of them.
 //!
 //! Source: 16 bytes of Java's 48-bit linear congruential generator, seeded with the id.
 

@@ -1,4 +1,4 @@
-//! Records for the audit log, where a comparison with the reference does not reach.
+//! Tests of audit records that the comparison with ZooKeeper does not cover.
 
 use super::harness::{House, create, request};
 use super::{path, set};
@@ -6,7 +6,7 @@ use base::Time;
 use trace::Event;
 use wire::{Acl, Id, OpCode, perms};
 
-/// What was recorded since the last call, from the operation on.
+/// The records since the last call, each starting at its `operation=` field.
 pub(super) fn recorded(house: &mut House) -> Vec<String> {
     let mut events = Vec::new();
     house.keeper.take_events(&mut events);

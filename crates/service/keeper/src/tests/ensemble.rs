@@ -1,4 +1,4 @@
-//! Three members of one ensemble: a test moves messages and deliveries from one to the other.
+//! A three-member ensemble in which the test moves messages and deliveries between the members.
 
 use super::harness::House;
 use crate::{Config, Message};
@@ -13,9 +13,10 @@ pub(super) struct Ensemble {
     houses: Vec<House>,
     pub(super) primary: usize,
     epoch: i64,
-    /// What is on its way from the primary to each replica, in order.
+    /// The messages and deliveries in flight from the primary to each replica, in order.
     pub(super) mail: Vec<VecDeque<Mail>>,
-    /// What the primary's engine was asked, with what was proposed or decided by then.
+    /// The read index requests to the primary's engine, each with the zxid that was proposed or
+    /// committed at that time.
     pub(super) reads: VecDeque<(Context, Zxid)>,
 }
 
@@ -46,7 +47,7 @@ impl Ensemble {
         ensemble
     }
 
-    /// Everyone leaves its role; what was proposed and not delivered never will be.
+    /// All members leave their roles. Undelivered proposals are dropped.
     pub(super) fn part(&mut self) {
         for of in 0..self.houses.len() {
             self.houses[of].keeper.lose_quorum();
@@ -63,7 +64,7 @@ impl Ensemble {
         self.reads.clear();
     }
 
-    /// A new epoch, with new links.
+    /// Starts a new epoch, with new links.
     pub(super) fn elect(&mut self, primary: usize) {
         self.part();
         self.epoch += 1;
@@ -88,12 +89,13 @@ impl Ensemble {
         (0..self.houses.len()).filter(move |of| *of != primary)
     }
 
-    /// The messages of one replica reach the primary.
+    /// Delivers one replica's messages to the primary.
     pub(super) fn carry_from(&mut self, of: usize) {
         self.carry_by(of, of);
     }
 
-    /// They do so on another's link, as those of an observer do on its master's.
+    /// Delivers one replica's messages over another's link, as an observer master does for an
+    /// observer.
     pub(super) fn carry_by(&mut self, of: usize, by: usize) {
         let bytes = Bytes::from(std::mem::take(&mut self.houses[of].outgoing.messages));
         let (from, node) = (self.link(by), NodeId(by as u64 + 1));
@@ -110,7 +112,7 @@ impl Ensemble {
         self.collect();
     }
 
-    /// What waited behind a sync reaches the primary.
+    /// Delivers the messages that were held for a sync to the primary.
     fn carry_freed(&mut self) {
         let primary = self.primary;
         let freed = self.houses[primary].keeper.freed();
@@ -119,7 +121,8 @@ impl Ensemble {
         }
     }
 
-    /// Keeps the messages of the primary until the test delivers them, and notes its questions.
+    /// Queues the primary's messages until the test delivers them, and records its read index
+    /// requests.
     pub(super) fn collect(&mut self) {
         let house = &mut self.houses[self.primary];
         let decided = house.tree.last_zxid();
@@ -136,7 +139,7 @@ impl Ensemble {
         }
     }
 
-    /// The engine answers what it was asked first.
+    /// Answers the oldest read index request, as the engine would.
     pub(super) fn answer_read(&mut self) {
         self.collect();
         let Some((context, at_least)) = self.reads.pop_front() else { return };
@@ -145,7 +148,7 @@ impl Ensemble {
         self.collect();
     }
 
-    /// The next proposal is decided: the primary applies it, the others will.
+    /// Commits the next proposal: the primary applies it, and it is queued for the replicas.
     pub(super) fn decide(&mut self) {
         let house = &mut self.houses[self.primary];
         let Some(proposal) = house.order.pop_front() else { return };
@@ -157,7 +160,7 @@ impl Ensemble {
         self.collect();
     }
 
-    /// The next of the mail reaches a replica.
+    /// Delivers the next queued item to a replica.
     pub(super) fn receive(&mut self, of: usize) {
         match self.mail[of].pop_front() {
             Some(Mail::Delivery(at, item)) => self.houses[of].apply(at, &item),
@@ -168,7 +171,7 @@ impl Ensemble {
         }
     }
 
-    /// Replicas tell the primary whom they have heard.
+    /// Sends the replicas' session activity to the primary.
     pub(super) fn heartbeat(&mut self) {
         for of in self.replicas() {
             let touches = self.houses[of].heartbeat();
@@ -185,7 +188,7 @@ impl Ensemble {
             && self.houses.iter().all(|house| house.order.is_empty() && house.outgoing.is_empty())
     }
 
-    /// Everything goes its way to the end.
+    /// Runs until nothing is in flight.
     pub(super) fn run(&mut self) {
         loop {
             self.carry_freed();
@@ -213,7 +216,7 @@ impl Ensemble {
         Client { of, slot, id, password }
     }
 
-    /// The client asks for its session on another member.
+    /// Reconnects the client to another member, asking to resume its session.
     pub(super) fn reconnect(&mut self, client: Client, of: usize) -> Client {
         let slot = self.houses[of].accept();
         self.houses[of].connect(slot, client.id, &client.password);
@@ -224,7 +227,7 @@ impl Ensemble {
         self.houses[client.of].send(client.slot, frame);
     }
 
-    /// The xids and errors that the client got.
+    /// The xids and errors that the client received.
     pub(super) fn got(&mut self, client: Client) -> Vec<(i32, i32)> {
         let got = self.houses[client.of].got(client.slot);
         got.iter().map(|got| (got.xid(), got.err())).collect()
@@ -234,7 +237,7 @@ impl Ensemble {
         self.houses[client.of].closed(client.slot)
     }
 
-    /// All members have the same tree.
+    /// Asserts that all members have the same tree.
     pub(super) fn check_agreement(&self) {
         for house in &self.houses {
             assert_eq!(house.tree.digest(), self.houses[0].tree.digest());

@@ -1,4 +1,4 @@
-//! A house with a keeper, a tree, and connections whose two ends are byte vectors.
+//! A test fixture with a keeper, a tree, and connections that read and write byte vectors.
 
 use crate::connection::{Connection, Desk};
 use crate::keeper::{Keeper, Section};
@@ -20,15 +20,15 @@ pub(super) struct House {
     pub(super) wall: WallTime,
     /// Whether submissions stay in the inbox.
     pub(super) hold: bool,
-    /// Whether clients leave their output where it is.
+    /// Whether clients stop reading their output.
     pub(super) keep_output: bool,
-    /// What the service wants sent, but for proposals.
+    /// The service's output for the engine, except proposals.
     pub(super) outgoing: Outgoing,
-    /// What the engine tells of the ensemble.
+    /// The membership that the engine reports.
     pub(super) members: Option<crate::Members>,
     connections: Vec<Connection>,
     inbox: Submissions,
-    /// What is proposed and not delivered.
+    /// Proposals that are not delivered yet.
     pub(super) order: VecDeque<Proposal>,
     delivered: usize,
 }
@@ -47,7 +47,7 @@ impl Clients for Table<'_> {
     }
 }
 
-/// A frame that a client got, whole.
+/// A complete frame that a client received.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Got(Vec<u8>);
 
@@ -98,7 +98,7 @@ impl House {
         house
     }
 
-    /// Without a role.
+    /// A fixture whose keeper has no role yet.
     pub(super) fn without_quorum(change: impl FnOnce(&mut Config)) -> House {
         let mut config = Config::standalone();
         change(&mut config);
@@ -144,7 +144,7 @@ impl House {
         self.connect_with(slot, session, password, Some(false));
     }
 
-    /// Says whether a server that only reads will do.
+    /// Connects, stating whether the client accepts a read-only server.
     pub(super) fn connect_with(
         &mut self,
         slot: usize,
@@ -215,12 +215,12 @@ impl House {
         self.in_section(|keeper, section| keeper.answer_ready(section));
     }
 
-    /// The host knows by other means who the client is.
+    /// Adds an identity that the host has authenticated by other means.
     pub(super) fn identify(&mut self, slot: usize, id: Id) {
         self.connections[slot].identify(&self.config, id);
     }
 
-    /// The primary takes messages.
+    /// Passes replica messages to the primary.
     pub(super) fn forwarded(&mut self, messages: &[Message]) {
         let House { keeper, tree, outgoing, .. } = self;
         let members = self.members.clone();
@@ -233,7 +233,7 @@ impl House {
         self.keeper.heartbeat(&mut Table(&mut self.connections), self.now)
     }
 
-    /// The client's end goes away, and the host notices.
+    /// Disconnects the client, and reports that as the host would.
     pub(super) fn detach(&mut self, slot: usize) {
         let connection = &mut self.connections[slot];
         let (id, session) = (connection.id(), connection.session());
@@ -268,7 +268,8 @@ impl House {
         self.told(|keeper, section| keeper.apply(section, at, item));
     }
 
-    /// The service hears of something; what its answers made connections submit is prepared.
+    /// Passes an input to the service, then prepares the requests that connections submit as a
+    /// result.
     pub(super) fn told(&mut self, hear: impl FnOnce(&mut Keeper, &mut Section<'_>)) {
         self.in_section(hear);
         self.prepare();
@@ -342,7 +343,7 @@ impl House {
         (SessionId(response.session_id), response.password)
     }
 
-    /// Whether the client has a session now, whichever it was granted.
+    /// Whether the client was granted any session.
     pub(super) fn is_renewed(&mut self, slot: usize) -> bool {
         self.response(slot).session_id != 0
     }

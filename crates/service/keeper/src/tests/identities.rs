@@ -1,4 +1,4 @@
-//! Identities that a client proves outside of its requests, or cannot prove.
+//! Tests of authentication by certificate, SASL and ensemble name, including failures.
 
 use super::harness::{House, create_with, request};
 use super::linearizable::auth;
@@ -51,7 +51,7 @@ fn a_client_that_tries_to_log_in_for_ever_is_refused() {
     assert_eq!(answers, vec![(0, vec![0xff; 4]); 8]);
 }
 
-/// A server at which bob can log in.
+/// A server on which bob can authenticate with SASL.
 fn with_logins(change: impl FnOnce(&mut crate::Config)) -> House {
     House::with(|config| {
         let users = [("bob".to_owned(), Password::new("secret"))].into();
@@ -61,7 +61,7 @@ fn with_logins(change: impl FnOnce(&mut crate::Config)) -> House {
     })
 }
 
-/// Sends a token; the error and the token of the answer.
+/// Sends a token, and returns the error and the token of the reply.
 fn token(house: &mut House, slot: usize, token: &[u8]) -> (i32, Option<Vec<u8>>) {
     house.send(slot, request(1, OpCode::Sasl, |out| jute::put_buffer(out, Some(token))));
     let got = house.got(slot).remove(0);
@@ -69,7 +69,8 @@ fn token(house: &mut House, slot: usize, token: &[u8]) -> (i32, Option<Vec<u8>>)
     (got.err(), answer.map(<[u8]>::to_vec))
 }
 
-/// Tries to log in as bob; the answer to the proof.
+/// Authenticates as bob. Returns the error of the reply to the proof, and whether the exchange
+/// completed.
 fn log_in(house: &mut House, slot: usize, password: &str) -> (i32, bool) {
     let mut client = Client::new(CLIENTS, "bob", Password::new(password), [1; 16]);
     let (err, challenge) = token(house, slot, &client.first_token());

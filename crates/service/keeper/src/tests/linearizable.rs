@@ -1,4 +1,5 @@
-//! Linearizable reads: what they wait for at the primary and at replicas, and what they show.
+//! Tests of linearizable reads: what they wait for on the primary and on replicas, and what they
+//! return.
 
 use super::ensemble::{Client, Ensemble, Mail};
 use super::harness::{Got, House, create, frame, request};
@@ -10,7 +11,7 @@ use jute::{Decode, Encode, Reader, put_int};
 use wire::quorum::{ForwardedRequest, Packet, PacketKind};
 use wire::{ErrorCode, EventType, OpCode, TxnHeader, xid};
 
-/// addAuth.
+/// An addAuth request.
 pub(super) fn auth(scheme: &str, data: &[u8]) -> Vec<u8> {
     frame(xid::AUTH, OpCode::Auth.number(), |out| {
         put_int(out, 0);
@@ -19,7 +20,7 @@ pub(super) fn auth(scheme: &str, data: &[u8]) -> Vec<u8> {
     })
 }
 
-/// A session that wants its reads so.
+/// A session with this read level.
 fn session(ensemble: &mut Ensemble, of: usize, reads: &str) -> Client {
     let client = ensemble.session(of);
     ensemble.send(client, auth("reads", reads.as_bytes()));
@@ -27,7 +28,8 @@ fn session(ensemble: &mut Ensemble, of: usize, reads: &str) -> Client {
     client
 }
 
-/// A node that all have, and a second version of it that only the primary has, acknowledged.
+/// An ensemble in which all members have a znode, and only the primary has its acknowledged second
+/// version.
 fn lagging() -> Ensemble {
     let mut ensemble = Ensemble::new();
     let writer = ensemble.session(0);
@@ -43,7 +45,7 @@ fn data(got: &[Got]) -> Vec<&[u8]> {
     got.iter().map(Got::data).collect()
 }
 
-/// What the primary is asked, as packets.
+/// The session ids of the requests that a replica has queued for the primary.
 fn asked(ensemble: &Ensemble, of: usize) -> Vec<i64> {
     let messages = &ensemble[of].outgoing.messages;
     let mut at = 0;
@@ -61,7 +63,7 @@ fn asked(ensemble: &Ensemble, of: usize) -> Vec<i64> {
 fn a_replica_that_lags_shows_old_data_unless_the_read_is_linearizable() {
     let mut ensemble = lagging();
     let local = session(&mut ensemble, 1, "local");
-    // The sessions' own beginnings have brought the member up to date: it lags again.
+    // Opening the sessions brings the member up to date, so make it lag again.
     let linearizable = session(&mut ensemble, 1, "linearizable");
     let writer = ensemble.session(0);
     ensemble.send(writer, request(1, OpCode::SetData, set("/x", b"newest")));
@@ -90,7 +92,7 @@ fn the_answer_of_a_primary_is_not_enough_before_that_place_is_applied() {
     ensemble.send(client, request(1, OpCode::GetData, get("/x", false)));
     ensemble.carry_from(1);
     ensemble.answer_read();
-    // An engine whose messages overtake deliveries.
+    // Simulate an engine whose messages overtake deliveries.
     ensemble.mail[1].make_contiguous().reverse();
     assert!(matches!(ensemble.mail[1].front(), Some(Mail::Message(_))));
     ensemble.receive(1);
@@ -274,7 +276,7 @@ fn a_linearizable_read_sets_its_watch_where_it_reads() {
     assert_eq!(ensemble[1].got(client.slot)[0].event(), Some(event));
 }
 
-/// What another server's leader makes of the question: an error in the order.
+/// A leader that is not Quorate turns the read index request into an error transaction.
 #[test]
 fn an_error_in_the_order_answers_the_question_too() {
     let mut ensemble = lagging();

@@ -1,4 +1,4 @@
-//! Messages: those that no member writes, what waits behind a sync, and links that are lost.
+//! Tests of messages between members: invalid messages, messages held for a sync, and lost links.
 
 use super::ensemble::{Ensemble, Mail};
 use super::harness::{create, request};
@@ -159,7 +159,8 @@ fn sessions_outlive_the_link_that_they_came_by() {
     assert!(ensemble[2].tree.find("/x").is_some());
 }
 
-/// A replica of the reference waits for the answer to what it forwarded first, sync or write.
+/// A ZooKeeper replica waits for the response to the request that it forwarded first, whether that
+/// is a sync or a write.
 #[test]
 fn what_is_behind_a_sync_on_a_link_waits_for_the_message() {
     let mut ensemble = Ensemble::new();

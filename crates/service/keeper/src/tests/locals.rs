@@ -1,5 +1,5 @@
-//! Sessions that only one member knows: what they can do, what they cost, and how they become
-//! everybody's.
+//! Tests of local sessions: what they can do, what they cost, and how they are upgraded to global
+//! sessions.
 
 use super::ensemble::{Client, Ensemble};
 use super::harness::{self, create, request};
@@ -18,7 +18,7 @@ fn ensemble(locals: LocalSessions) -> Ensemble {
     Ensemble::with(|config| config.local_sessions = locals)
 }
 
-/// How much was ever ordered.
+/// The total number of transactions ordered so far.
 fn ordered(ensemble: &Ensemble) -> usize {
     assert_eq!(ensemble[0].pending(), 0);
     ensemble[0].order_length()
@@ -144,7 +144,7 @@ fn writes_before_and_behind_an_upgrade_keep_their_places() {
     }
 }
 
-/// The results of a multi of one create that came as its only reply.
+/// The error of the single create in a multi, which must be the client's only reply.
 fn part_error(ensemble: &mut Ensemble, client: Client) -> i32 {
     let got = ensemble[client.of].got(client.slot);
     assert_eq!((got.len(), got[0].err()), (1, 0));
@@ -166,7 +166,7 @@ fn without_upgrades_a_local_session_has_no_ephemeral_nodes() {
         assert_eq!(ensemble.got(client), [(1, 0), (2, EPHEMERAL_ON_LOCAL), (3, 0)]);
         ensemble.send(client, request(4, OpCode::Multi, harness::multi(&[("/m", 1)])));
         ensemble.run();
-        // As in the reference, the leader knows why only of its own clients.
+        // As in ZooKeeper, the leader knows the real reason only for its own clients.
         let expected = if of == 0 { EPHEMERAL_ON_LOCAL } else { EXPIRED };
         assert_eq!(part_error(&mut ensemble, client), expected);
         assert!(!is_known(&ensemble, of, client.id) && !ensemble.is_closed(client));
@@ -286,7 +286,7 @@ fn nobody_speaks_for_a_session_that_all_knew_and_that_has_ended() {
     assert!(!is_taken(&mut ensemble, client.id.0), "it was on its way for long");
 }
 
-/// Whether the primary makes a node that the second member asks for in the name of a session.
+/// Whether the primary creates a znode that the second member requests for this session.
 fn is_taken(ensemble: &mut Ensemble, session: i64) -> bool {
     let from = ensemble.link(1);
     let mut body = Vec::new();

@@ -1,4 +1,5 @@
-//! Clients of all members with everything in any order: messages, deliveries, moves, elections.
+//! Randomized test with clients on all members: messages, deliveries, reconnects and elections
+//! interleave in any order.
 
 use super::ensemble::{Client, Ensemble};
 use super::harness::{Got, create, request};
@@ -7,17 +8,17 @@ use crate::LocalSessions;
 use base::Rng;
 use wire::{ErrorCode, OpCode};
 
-/// A client and what it expects.
+/// A client and the replies that it expects.
 struct Asker {
     client: Client,
     next: i32,
-    /// Requests without a reply, oldest first, each with what its reply must have seen.
+    /// Requests without a reply, oldest first, each with the minimum zxid of its reply.
     waits_for: Vec<(i32, i64)>,
     reads_linearizably: bool,
 }
 
 impl Asker {
-    /// `told` is the last place that anybody was told of.
+    /// Sends a random request. `told` is the highest zxid that any client has received.
     fn ask(&mut self, ensemble: &mut Ensemble, rng: &mut Rng, told: i64) {
         if ensemble.is_closed(self.client) {
             return;
@@ -42,14 +43,13 @@ impl Asker {
         self.next += 1;
     }
 
-    /// Replies come in the order of the requests, and none comes twice. Gives the last place that
-    /// one tells of.
+    /// Checks that replies arrive in request order, and only once. Returns the last zxid received.
     fn check(&mut self, ensemble: &mut Ensemble) -> i64 {
         let got = ensemble[self.client.of].got(self.client.slot);
         let expected = self.waits_for.drain(..got.len());
         for (got, (xid, must_see)) in got.iter().zip(expected) {
             assert_eq!(got.xid(), xid);
-            // A write that is refused before it is forwarded tells of this member alone.
+            // A write that is rejected before forwarding reflects only this member's state.
             let is_refused = got.err() == ErrorCode::EphemeralOnLocalSession.number();
             let sees_all = is_refused || got.zxid() >= must_see;
             assert!(sees_all, "{xid} shows {}, not {must_see}", got.zxid());
@@ -59,14 +59,14 @@ impl Asker {
         zxids.last().copied().unwrap_or_default()
     }
 
-    /// Says how it wants its reads.
+    /// Sets the client's read level.
     fn choose(&self, ensemble: &mut Ensemble) {
         let level: &[u8] = if self.reads_linearizably { b"linearizable" } else { b"local" };
         ensemble.send(self.client, super::linearizable::auth("reads", level));
         assert_eq!(ensemble.got(self.client).len(), 1);
     }
 
-    /// On another connection, with another session if its own was known elsewhere alone.
+    /// Reconnects, with a new session if the old one was local to another member.
     fn come_back(&mut self, ensemble: &mut Ensemble, of: usize) {
         let client = ensemble.reconnect(self.client, of);
         ensemble.run();
@@ -77,7 +77,7 @@ impl Asker {
     }
 }
 
-/// No session is both local and everybody's.
+/// Asserts that no session is both local and global.
 fn check_sessions(ensemble: &Ensemble) {
     for of in 0..3 {
         let keeper = &ensemble[of].keeper;

@@ -1,4 +1,4 @@
-//! A member that finds no quorum for long: who is served, and what.
+//! Tests of read-only mode: which clients and requests a member without a quorum serves.
 
 use super::ensemble::Ensemble;
 use super::harness::{Got, create, request};
@@ -11,7 +11,7 @@ use wire::{ErrorCode, OpCode};
 const AFTER: Duration = Duration::from_secs(3);
 const NOT_READ_ONLY: i32 = ErrorCode::NotReadOnly.number();
 
-/// Members that have parted at 0 s, one of which looks for the others.
+/// An ensemble that was partitioned at 0 s, with one member looking for a leader.
 fn parted() -> Ensemble {
     let mut ensemble = Ensemble::with(|config| config.read_only_after = Some(AFTER));
     let client = ensemble.session(0);
@@ -48,7 +48,7 @@ fn it_begins_when_no_others_are_found_for_long() {
     let slot = ensemble[1].accept();
     ensemble[1].connect_with(slot, SessionId::NONE, &[0; 16], Some(true));
     assert!(ensemble[1].closed(slot), "too early");
-    // Found for a moment, and lost again: the time begins anew.
+    // A leader is found briefly and lost again, which restarts the delay.
     ensemble[1].keeper.has_found_others();
     assert_eq!(ensemble[1].keeper.deadline(), None);
     let now = ensemble[1].now;

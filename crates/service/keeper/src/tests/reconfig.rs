@@ -1,4 +1,4 @@
-//! Changes of the members: each check in its turn, the transaction, and the answer.
+//! Tests of reconfiguration: the order of checks, the transaction, and the reply.
 
 use super::ensemble::Ensemble;
 use super::get;
@@ -86,7 +86,7 @@ fn the_next_configuration_is_a_transaction_of_its_own_kind_and_the_answer() {
 
 #[test]
 fn checks_are_made_in_the_references_order() {
-    // Each of these fails by all checks behind its own as well.
+    // Each of these requests would also fail all later checks.
     let bad = Change { members: Some("server.1=a"), version: Some(5), ..Change::default() };
     let mut disabled = House::new();
     let client = disabled.session();
@@ -131,7 +131,7 @@ fn one_change_at_a_time() {
     let got = house.got(client);
     let errors: Vec<i32> = got.iter().map(Got::err).collect();
     assert_eq!(errors, [0, ErrorCode::ReconfigInProgress.number()]);
-    // A change that failed is none.
+    // A failed reconfiguration does not block the next one.
     let unknown = Change { joining: Some("server.4=d"), ..Change::default() };
     assert_eq!(outcome(&mut house, client, unknown), ErrorCode::BadArguments.number());
     let next = Change { leaving: Some("3,9"), ..Change::default() };

@@ -1,4 +1,4 @@
-//! Clients of replicas: what they write, read, watch and wait for.
+//! Tests of clients on replicas: writes, reads, watches and syncs.
 
 use super::ensemble::Ensemble;
 use super::harness::{self, Got, House, create, request};
@@ -23,7 +23,7 @@ fn set_acl(node: &str) -> impl FnOnce(&mut Vec<u8>) {
     }
 }
 
-/// Requests of every kind, good and bad.
+/// Requests of every kind, valid and invalid.
 fn program() -> Vec<Vec<u8>> {
     let ttl = |out: &mut Vec<u8>| {
         create("/ttl", b"t", 5)(out);
@@ -164,7 +164,7 @@ fn what_comes_behind_a_sync_answers_it_and_its_message_counts_for_no_other() {
     ensemble.answer_read();
     ensemble.carry_from(1);
     ensemble.decide();
-    // Another primary may send its message late.
+    // A different primary implementation may send its sync response late.
     ensemble.mail[1].swap(0, 1);
     ensemble.receive(1);
     let no_node = ErrorCode::NoNode.number();
@@ -189,7 +189,7 @@ fn a_sync_of_the_primarys_client_waits_for_the_engine_and_for_its_turn() {
     assert_eq!(ensemble.got(a), []);
     ensemble.answer_read();
     assert_eq!(ensemble.got(a), [(1, 0), (2, ErrorCode::NoNode.number())]);
-    // In front of a write the read must not see that write.
+    // A read that precedes a write must not see that write.
     ensemble.send(a, request(3, OpCode::Sync, path("/")));
     ensemble.send(a, request(4, OpCode::Exists, get("/x", false)));
     ensemble.send(a, request(5, OpCode::Create, create("/x", b"", 0)));
@@ -299,7 +299,7 @@ fn a_connection_that_its_session_left_holds_back_no_write_for_when_that_returns(
     let old = ensemble.session(1);
     ensemble.send(old, request(1, OpCode::Sync, path("/")));
     (2..70).for_each(|xid| ensemble.send(old, request(xid, OpCode::Exists, get("/", false))));
-    ensemble.send(old, request(70, OpCode::Create, create("/late", b"", 0))); // behind the reads
+    ensemble.send(old, request(70, OpCode::Create, create("/late", b"", 0))); // after the reads
     ensemble.carry_from(1);
     let elsewhere = ensemble.reconnect(old, 2);
     ensemble.carry_from(2);
@@ -319,7 +319,7 @@ fn a_connection_that_its_session_left_holds_back_no_write_for_when_that_returns(
 fn a_session_that_asks_for_another_connection_writes_nothing_more_on_the_old_one() {
     let mut ensemble = Ensemble::new();
     let old = ensemble.session(1);
-    ensemble[1].hold = true; // both are taken together
+    ensemble[1].hold = true; // both are prepared in one batch
     let new = ensemble.reconnect(old, 1);
     ensemble.send(old, request(1, OpCode::Create, create("/late", b"", 0)));
     ensemble[1].hold = false;

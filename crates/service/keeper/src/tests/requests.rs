@@ -1,5 +1,5 @@
-//! Members of an ensemble without a primary: each puts the requests of its clients into the order,
-//! and all work out for themselves what they do.
+//! Tests of an ensemble without a primary: each member proposes its clients' requests, and every
+//! member executes all of them.
 
 mod settings;
 
@@ -20,10 +20,10 @@ use wire::{Acls, CreateKind, CreateTxn, ErrorCode, OpCode, Txn, TxnHeader, TxnRe
 
 const OK: i32 = 0;
 
-/// Members, and the one order of their requests.
+/// The members, and the total order of their requests.
 struct Ring {
     houses: Vec<House>,
-    /// The requests that have a position, the first at zxid 1, with their proposers.
+    /// The ordered requests with their proposers, the first at zxid 1.
     order: Vec<(usize, Context, Bytes)>,
 }
 
@@ -32,7 +32,7 @@ impl Ring {
         Ring::with(|_| {})
     }
 
-    /// Three members, the first of which sees to what the time brings.
+    /// Three members, the first of which is responsible for expiry.
     fn with(change: impl Fn(&mut Config)) -> Ring {
         let house = |id: u8| {
             House::without_quorum(|config| {
@@ -52,7 +52,7 @@ impl Ring {
         }
     }
 
-    /// The engine begins a view, which voids what has no position yet.
+    /// Begins a new view, which voids the proposals that are not ordered yet.
     fn begin_view(&mut self) {
         for house in &mut self.houses {
             house.order.clear();
@@ -68,7 +68,7 @@ impl Ring {
         }
     }
 
-    /// The next request of a member gets its position. Returns whether there was one.
+    /// Orders a member's next proposal. Returns whether there was one.
     fn take(&mut self, of: usize) -> bool {
         let Some(Proposal { context, at, item }) = self.houses[of].order.pop_front() else {
             return false;
@@ -78,7 +78,7 @@ impl Ring {
         true
     }
 
-    /// The next request is delivered to a member. Returns whether there was one.
+    /// Delivers the next request to a member. Returns whether there was one.
     fn deliver(&mut self, to: usize) -> bool {
         let last = self.houses[to].tree.last_zxid().0;
         let Some((of, context, item)) = self.order.get(usize::try_from(last).unwrap()) else {
@@ -89,7 +89,7 @@ impl Ring {
         true
     }
 
-    /// The engine says what reads and syncs must see.
+    /// Answers a member's read index requests, as the engine would.
     fn answer_reads(&mut self, of: usize) -> bool {
         let at_least = Zxid(i64::try_from(self.order.len()).unwrap());
         let asked = std::mem::take(&mut self.houses[of].outgoing.reads);
@@ -99,7 +99,7 @@ impl Ring {
         !asked.is_empty()
     }
 
-    /// Everything goes its way to the end.
+    /// Runs until nothing is in flight.
     fn run(&mut self) {
         let mut is_busy = true;
         while is_busy {
@@ -130,7 +130,7 @@ impl Ring {
         Client { of, slot, id, password }
     }
 
-    /// The client asks for its session on another connection.
+    /// Reconnects the client, asking to resume its session.
     fn reconnect(&mut self, client: Client, of: usize) -> Client {
         let slot = self.houses[of].accept();
         self.houses[of].connect(slot, client.id, &client.password);
@@ -141,7 +141,7 @@ impl Ring {
         self.houses[client.of].send(client.slot, frame);
     }
 
-    /// The xids and errors that the client got.
+    /// The xids and errors that the client received.
     fn got(&mut self, client: Client) -> Vec<(i32, i32)> {
         let got = self.houses[client.of].got(client.slot);
         got.iter().map(|got| (got.xid(), got.err())).collect()
@@ -158,7 +158,7 @@ impl Ring {
         }
     }
 
-    /// Time passes, and members end what has had its time.
+    /// Advances the time, and runs expiry on all members.
     fn expire_at(&mut self, ms: u64) {
         self.pass_to(ms);
         self.houses.iter_mut().for_each(House::expire);
@@ -228,7 +228,7 @@ fn what_a_new_view_voids_is_proposed_again_once_and_in_order() {
     assert_eq!(ring.houses[1].tree.num_children(ring.houses[1].tree.find("/").unwrap()), 6);
 }
 
-/// The engine is in the new view, and this member still applies what came before.
+/// The engine is in the new view while this member is still applying earlier deliveries.
 #[test]
 fn nothing_is_proposed_between_two_views() {
     let mut ring = Ring::new();
@@ -252,14 +252,14 @@ fn a_session_moves_and_what_its_old_member_still_proposes_fails_everywhere() {
     let old = ring.session(0);
     let new = ring.reconnect(old, 1);
     ring.send(old, request(1, OpCode::Create, create("/old", b"", 0)));
-    ring.take(1); // the move gets its position first
+    ring.take(1); // the move is ordered first
     ring.run();
     assert!(ring.houses[1].is_renewed(new.slot));
     assert!(ring.is_closed(old) && !ring.exists("/old"));
     ring.send(new, request(2, OpCode::Create, create("/new", b"", 1)));
     ring.run();
     assert_eq!(ring.got(new), [(2, OK)]);
-    // It goes back, and on to another connection of the same member.
+    // The session moves back, and then to another connection on the same member.
     for of in [0, 0] {
         let again = ring.reconnect(new, of);
         ring.run();
@@ -337,7 +337,7 @@ fn who_takes_over_the_time_gives_every_session_its_full_time_out() {
     assert!(ring.is_closed(client));
 }
 
-/// The end of the session is on its way while the client comes back.
+/// The client reconnects while the closing of its session is in flight.
 #[test]
 fn a_client_that_comes_back_in_time_keeps_its_session() {
     for of in [1, 2] {
@@ -405,7 +405,7 @@ fn linearizable_reads_are_asked_for_again_in_a_new_view() {
     ring.take(0);
     ring.send(reader, request(1, OpCode::GetData, get("/x", false)));
     assert_eq!(ring.got(reader), []);
-    ring.begin_view(); // the engine forgets the question
+    ring.begin_view(); // the engine drops the read index request
     assert_eq!(ring.houses[2].outgoing.reads.len(), 1);
     ring.run();
     assert_eq!(ring.got(reader), [(1, OK)]);
@@ -436,7 +436,7 @@ fn membership(ids: &[i64], version: i64) -> Membership {
     Membership::parse(&text, &Rules::DEFAULT).unwrap().with_version(version)
 }
 
-/// Three members that may change, with a fourth one beside them.
+/// Three members with reconfiguration enabled, in a configuration that lists a fourth.
 fn changing() -> Ring {
     let mut ring = Ring::with(|config| {
         config.reconfig_enabled = true;
@@ -458,7 +458,7 @@ fn remove(id: &[u8]) -> Vec<u8> {
     })
 }
 
-/// The second one is asked for at a member that does not know of the first one yet.
+/// The second reconfiguration is requested on a member that has not seen the first yet.
 #[test]
 fn two_changes_of_the_members_at_the_same_time_both_count() {
     let mut ring = changing();
@@ -475,8 +475,8 @@ fn two_changes_of_the_members_at_the_same_time_both_count() {
     }
 }
 
-/// Whoever has the answer may stop the removed member, so it must not come before the engine has
-/// followed. Nothing may overtake it.
+/// A client that has the reply may stop the removed member, so the reply must not be sent before
+/// the engine has switched. No later reply may overtake it.
 #[test]
 fn a_change_of_the_members_is_answered_when_it_has_ended() {
     let mut ring = changing();
@@ -529,7 +529,7 @@ fn a_write_that_has_waited_too_long_is_refused_in_its_turn() {
     assert!(!ring.exists("/y"));
 }
 
-/// A member without a quorum still applies what is decided, and its clients come back later.
+/// A member without a quorum still applies committed requests, and its clients reconnect later.
 #[test]
 fn deliveries_go_on_while_a_member_has_no_role() {
     let mut ring = Ring::new();
@@ -548,7 +548,7 @@ fn deliveries_go_on_while_a_member_has_no_role() {
     assert!(ring.houses[1].is_renewed(again.slot));
 }
 
-/// Only one member has a client, so the others name their digests only in reports.
+/// Only one member has a client, so the other members send their digests only in reports.
 #[test]
 fn only_the_member_whose_tree_differs_stops_whoever_writes() {
     (0..3).for_each(only_member_1_stops);
@@ -590,7 +590,7 @@ fn only_member_1_stops(writer: usize) {
     }
 }
 
-/// What a member gets of its clients, however the others' requests fall between.
+/// Members agree however their clients' requests interleave.
 #[test]
 fn members_agree_whatever_the_order_and_however_often_the_view_changes() {
     for seed in 0..200 {

@@ -1,4 +1,4 @@
-//! Sessions that move and end, and members that change their roles.
+//! Tests of sessions that move and end, and of members that change roles.
 
 use super::ensemble::{Client, Ensemble};
 use super::harness::{Got, create, request};
@@ -220,7 +220,7 @@ fn what_is_under_way_when_a_role_ends_is_unknown_and_never_answered() {
         ensemble.send(client, request(2, OpCode::Sync, |out| jute::put_string(out, "/")));
     }
     ensemble.carry_from(1);
-    ensemble.decide(); // the primary's own is on its way, the first replica's is proposed
+    ensemble.decide(); // commits the primary's write; the first replica's is only proposed
     assert_eq!(ensemble.got(clients[0]), [(1, 0)]);
     ensemble.elect(1);
     for client in clients.into_iter().chain([idle]) {

@@ -1,4 +1,4 @@
-//! Sequence numbers where they end.
+//! Tests of sequence number exhaustion.
 
 use super::harness::{self, Got, House, create, request};
 use super::path;
@@ -6,7 +6,7 @@ use std::time::Duration;
 use trace::Event;
 use wire::{Acls, CreateKind, CreateTxn, ErrorCode, OpCode, Txn, TxnHeader, TxnRecord};
 
-/// A house with a node `/q` whose next child has this number.
+/// A fixture with a znode `/q` whose next child gets this sequence number.
 fn house_at(number: i32) -> House {
     let mut house = House::without_quorum(|_| {});
     for (zxid, path, parent_cversion) in [(1, "/q", 1), (2, "/q/x", number)] {
@@ -33,7 +33,7 @@ fn delete(at: &str) -> impl FnOnce(&mut Vec<u8>) {
     }
 }
 
-/// The paths of the parents that the log tells of.
+/// The parent paths in the `SequenceExhausted` events since the last call.
 fn exhausted(house: &mut House) -> Vec<String> {
     let mut events = Vec::new();
     house.keeper.take_events(&mut events);
@@ -56,11 +56,12 @@ fn a_number_is_never_given_twice_also_where_there_is_none_left() {
     assert_eq!(house.got(a).iter().map(Got::err).collect::<Vec<_>>(), [0, exists]);
     assert!(house.tree.find("/q/n-2147483646").is_some());
     assert_eq!(exhausted(&mut house), ["/q"]);
-    // Neither when the last one is gone, nor under another name, nor in a multi.
+    // No number is reused: not after the last znode is deleted, not with another prefix, and not in
+    // a multi.
     house.send(a, request(3, OpCode::Delete, delete("/q/n-2147483646")));
     house.send(a, request(4, OpCode::Create, create("/q/m-", b"", 3)));
     house.send(a, request(5, OpCode::Multi, harness::multi(&[("/q/n-", 2)])));
-    // Nodes with names of their own need no number.
+    // Non-sequential znodes need no number.
     house.send(a, request(6, OpCode::Create, create("/q/plain", b"", 0)));
     house.deliver_all();
     assert_eq!(house.got(a).iter().map(Got::err).collect::<Vec<_>>(), [0, exists, 0, 0]);

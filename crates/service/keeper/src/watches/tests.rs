@@ -1,4 +1,4 @@
-//! Which change fires which watch, and the bookkeeping behind it.
+//! Tests of which change triggers which watch, and of the table's bookkeeping.
 
 use super::Watches;
 use base::ConnectionId;

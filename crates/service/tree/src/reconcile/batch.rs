@@ -1,12 +1,13 @@
-//! How many changes go into one request.
+//! Groups steps into requests.
 
 use crate::reconcile::Step;
 
-/// What a change adds to a request besides its path and data, in bytes: an access list and numbers.
+/// The overhead of a step in a request besides its path and data, in bytes: an ACL and numeric
+/// fields.
 const STEP_SIZE: usize = 128;
 
-/// How many of the next steps go into one request with these limits: at least one. Access lists are
-/// changed one by one, for ZooKeeper has no such operation in a multi.
+/// How many of the next steps fit into one request within these limits; at least one. ACL changes
+/// are sent individually, because ZooKeeper does not allow them in a multi.
 ///
 /// # Panics
 /// If there are no steps.
@@ -21,7 +22,7 @@ pub fn batch_len(steps: &[Step], steps_max: usize, size_max: usize) -> usize {
         size <= size_max && !matches!(step, Step::SetAcl { .. })
     });
     let len = fits.count().max(1);
-    // A node that is made only to be deleted must never be seen.
+    // Keep a create and its delete together: such a temporary node must never be visible.
     let is_pair = |at: usize| {
         matches!(
             steps.get(at - 1..=at),
@@ -31,7 +32,7 @@ pub fn batch_len(steps: &[Step], steps_max: usize, size_max: usize) -> usize {
     if is_pair(len) { len + 1 } else { len }
 }
 
-/// About how many bytes a step takes in a request.
+/// The approximate size of a step in a request, in bytes.
 fn size_of(step: &Step) -> usize {
     let data = match step {
         Step::Create { data, .. } | Step::Set { data, .. } => data.as_ref().map_or(0, |d| d.len()),

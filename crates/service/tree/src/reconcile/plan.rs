@@ -1,62 +1,63 @@
-//! The plan for two trees in memory, a piece at a time, while others go on changing one of them.
+//! Computes the plan for two in-memory trees incrementally, while clients keep changing the live
+//! one.
 //!
-//! 1. Nodes that should not be there are deleted, children first.
-//! 2. Nodes are created, and get their data and access lists, parents first.
-//! 3. The counters behind the names of sequential nodes are raised to where they were. Otherwise new
-//!    nodes would sort before old ones, and queues would lose their order.
-//! 4. Quotas come last, so that they are not in the way.
+//! 1. Nodes that should not exist are deleted, children first.
+//! 2. Nodes are created, and get their data and ACLs, parents first.
+//! 3. Sequence counters are raised to their former values. Otherwise new sequential nodes would
+//!    sort before old ones, and queues would lose their order.
+//! 4. Quotas are restored last, so that they cannot reject the earlier steps.
 //!
-//! What servers write for themselves stays as it is: the members of the ensemble, and what quotas
-//! count.
+//! The data that servers maintain themselves is left unchanged: the ensemble's membership, and
+//! quota usage.
 
 use crate::reconcile::removals::is_above;
 use crate::reconcile::{Fate, InTheWay, Present, Removals, Step, Steps, Wanted, difference};
 use crate::{NodeIndex, Tree, Walk};
 use wire::{Acl, OwnerKind, parent_and_name};
 
-/// The changes that make a tree like the wanted one.
+/// The changes that make a tree match the wanted tree.
 #[derive(Debug)]
 pub struct Plan<'a> {
     wanted: &'a Tree,
     stage: Stage,
     obstacles: Obstacles,
-    /// By how much counters may still be raised.
+    /// The remaining budget for raising sequence counters.
     raises_left: i32,
 }
 
-/// What has to be done next.
+/// What the caller must do next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Next {
-    /// To send the steps, if there are any, and ask again.
+    /// Send the steps, if any, and call again.
     Steps,
-    /// The same. But before the next question all steps must have been done or refused.
+    /// Send the steps, and call again only after all steps were applied or rejected.
     Settle,
-    /// To send the last steps.
+    /// Send the final steps.
     Done,
-    /// To begin again: this is not the tree with which the plan began.
+    /// Start over, because this is not the tree with which the plan began.
     OtherTree,
 }
 
-/// What cannot be as it was.
+/// The parts of the wanted tree that cannot be restored.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Obstacles {
-    /// An ephemeral node that is where an ordinary one should be, if there are such ones.
+    /// One of the paths at which an ephemeral node blocks a regular node, if there are any.
     pub in_the_way: Option<String>,
-    /// How many counters of sequential names are too far behind to be raised.
+    /// The number of sequence counters that are too far behind to be raised.
     pub counters: usize,
 }
 
 #[derive(Debug)]
 enum Stage {
     Removing(Walk, Removals),
-    /// With the last node that an ephemeral one is in the way of.
+    /// The string is the last path that an ephemeral node has blocked.
     Filling(Walk, String),
     Counting(Walk, Vec<Raise>),
     Quotas(Vec<String>),
     Over,
 }
 
-/// A counter that is behind: children are made and deleted until it is not.
+/// A sequence counter that is behind. Children are created and deleted until it has caught up.
 #[derive(Debug)]
 struct Raise {
     path: String,
@@ -64,20 +65,21 @@ struct Raise {
 }
 
 impl<'a> Plan<'a> {
-    /// Begins a plan that makes `live` like `wanted`.
+    /// Begins a plan that makes `live` match `wanted`.
     #[must_use]
     pub fn new(wanted: &'a Tree, live: &Tree) -> Plan<'a> {
         let stage = Stage::Removing(live.begin_walk(), Removals::default());
         Plan { wanted, stage, obstacles: Obstacles::default(), raises_left: RAISES_MAX }
     }
 
-    /// What cannot be as it was, so far.
+    /// The obstacles found so far.
     #[must_use]
     pub fn obstacles(&self) -> &Obstacles {
         &self.obstacles
     }
 
-    /// Adds the next steps. It looks at a few hundred nodes, so that `live` can be locked meanwhile.
+    /// Appends the next steps. Each call visits only a few hundred nodes, so the caller can hold a
+    /// lock on `live` during it.
     pub fn next(&mut self, live: &Tree, steps: &mut Vec<Step>) -> Next {
         let wanted = self.wanted;
         match &mut self.stage {
@@ -131,7 +133,8 @@ impl<'a> Plan<'a> {
         }
     }
 
-    /// What is left to do of a step that was refused: nothing if others have done it meanwhile.
+    /// The steps that retry a rejected step; none if another client has made the change in the
+    /// meantime.
     #[must_use]
     pub fn again(&self, live: &Tree, step: &Step) -> Vec<Step> {
         let path = step.path();
@@ -178,7 +181,7 @@ impl<'a> Plan<'a> {
     }
 }
 
-/// What becomes of a node that is there.
+/// Decides whether an existing node is kept or deleted.
 fn fate(wanted: &Tree, live: &Tree, path: &str) -> Fate {
     let Some(now) = live.find(path) else { return Fate::Stays };
     if is_ephemeral(live, now) {
@@ -188,13 +191,13 @@ fn fate(wanted: &Tree, live: &Tree, path: &str) -> Fate {
         return Fate::Stays;
     }
     let Some(node) = wanted.find(path) else { return Fate::Goes };
-    // A node keeps its kind while it exists, and exists while something below it does.
+    // Changing a node's kind needs a delete, which an ephemeral descendant prevents.
     let is_other = wanted.owner(node) != live.owner(now) && !holds_ephemerals(live, now);
     if is_other || has_other_limits(wanted, live, path) { Fate::Goes } else { Fate::Stays }
 }
 
-/// Whether a node has the limits of a quota that changes, or what is counted for it. A count is
-/// right only if it begins with its quota, so both nodes are made again.
+/// Whether the node holds the limits or the usage of a quota that changes. Usage is correct only if
+/// counting starts with its quota, so both nodes are recreated.
 fn has_other_limits(wanted: &Tree, live: &Tree, path: &str) -> bool {
     let Some((top, LIMITS_NAME | STATS_NAME)) = parent_and_name(path).filter(|_| is_quota(path))
     else {
@@ -206,10 +209,10 @@ fn has_other_limits(wanted: &Tree, live: &Tree, path: &str) -> bool {
     limits(wanted) != limits(live)
 }
 
-/// What makes a node as it is wanted.
+/// The steps that bring a node to its wanted state.
 ///
 /// # Errors
-/// If an ephemeral node is there, or above it.
+/// If the live node or its parent is ephemeral.
 fn fill(
     wanted: &Tree,
     live: &Tree,
@@ -234,7 +237,7 @@ fn steps(wanted: &Tree, node: NodeIndex, live: &Tree, path: &str) -> Result<Step
         version: ANY,
         aversion: ANY,
     });
-    // What a quota has counted is the servers' to write.
+    // Only the servers write quota usage.
     let is_count = is_quota(path) && path.ends_with(STATS_NAME);
     let data = present.filter(|_| is_count).map_or(wanted.data(node), |present| present.data);
     let wanted = Wanted { data, acl: wanted.acl(node), kind: wanted.owner(node) };
@@ -265,7 +268,7 @@ pub fn raising(parent: &str) -> [Step; 2] {
     [Step::Create { path: path.clone(), data, acl, kind }, Step::Delete { path, version: ANY }]
 }
 
-/// The nodes of all quotas: each behind its parent, and the limits before what is counted.
+/// The nodes of all quotas: each after its parent, and limits before usage.
 fn quotas(wanted: &Tree) -> Vec<String> {
     let mut paths = Vec::new();
     for quota in wanted.quotas() {
@@ -280,7 +283,7 @@ fn quotas(wanted: &Tree) -> Vec<String> {
     paths
 }
 
-/// Whether a node is the servers' business, and no client's.
+/// Whether a node is maintained by the servers, not by clients.
 fn is_servers_own(path: &str) -> bool {
     path.strip_prefix("/zookeeper").is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
@@ -293,11 +296,11 @@ fn is_quota(path: &str) -> bool {
 const QUOTA_ROOT: &str = "/zookeeper/quota";
 const LIMITS_NAME: &str = "zookeeper_limits";
 const STATS_NAME: &str = "zookeeper_stats";
-/// The name of a child that exists only inside of a transaction.
+/// The name of the temporary child, which exists only within a transaction.
 const COUNTED_NAME: &str = "quorate-restore";
-/// The version that stands for any: what is wanted replaces whatever is there.
+/// The version that matches any version: the wanted state overwrites the live state.
 const ANY: i32 = -1;
-/// How many nodes are looked at in one piece. It takes less than a millisecond.
+/// The number of nodes visited per call. This takes less than a millisecond.
 const NODES_MAX: usize = 256;
-/// By how much counters are raised altogether. Each raise takes about 150 bytes in the log.
+/// The total by which counters may be raised. Each increment takes about 150 bytes in the log.
 const RAISES_MAX: i32 = 1_000_000;

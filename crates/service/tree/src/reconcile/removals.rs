@@ -1,23 +1,23 @@
-//! Finds the nodes that have to go, children first, while somebody walks the tree parents first.
+//! Finds the nodes to delete, children first, while the caller walks the tree parents first.
 
 use crate::reconcile::Step;
 
-/// What becomes of a node that is there.
+/// Whether an existing node is kept or deleted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fate {
-    /// It stays, unless a node above it goes.
+    /// The node is kept, unless an ancestor is deleted.
     Stays,
-    /// It goes, with all below it.
+    /// The node is deleted, with all its descendants.
     Goes,
-    /// It belongs to a session. It stays, and so do the nodes above it.
+    /// The node belongs to a session. It is kept, and so are its ancestors.
     Ephemeral,
 }
 
-/// The nodes that go and whose children are still being listed: one for each level at most.
+/// The nodes to delete whose children are still being listed: at most one per level.
 #[derive(Debug, Default)]
 pub struct Removals {
     going: Vec<Going>,
-    /// How many ephemeral nodes were met.
+    /// The number of ephemeral nodes visited.
     pub ephemerals: usize,
 }
 
@@ -30,8 +30,8 @@ struct Going {
 }
 
 impl Removals {
-    /// Takes the next node. Each one must come behind its parent, and its whole subtree before the
-    /// node's next sibling. `version` is that which may be deleted, or -1.
+    /// Visits the next node. Nodes must be in pre-order: each after its parent, and its whole
+    /// subtree before its next sibling. `version` is the version that may be deleted, or -1.
     pub fn visit(&mut self, path: &str, fate: Fate, version: i32, steps: &mut Vec<Step>) {
         while self.going.last().is_some_and(|last| !is_above(&last.path, path)) {
             self.close(steps);
@@ -48,14 +48,14 @@ impl Removals {
         }
     }
 
-    /// Takes note that there are no more nodes.
+    /// Ends the walk, and appends the remaining deletes.
     pub fn end(&mut self, steps: &mut Vec<Step>) {
         while !self.going.is_empty() {
             self.close(steps);
         }
     }
 
-    /// All children of the last node were listed.
+    /// Finishes the last node, all of whose children have been listed.
     fn close(&mut self, steps: &mut Vec<Step>) {
         if let Some(Going { path, version, is_kept: false }) = self.going.pop() {
             steps.push(Step::Delete { path, version });
@@ -63,7 +63,7 @@ impl Removals {
     }
 }
 
-/// Whether a node is somewhere above another one. Neither is the root.
+/// Whether `above` is an ancestor of `path`. Neither may be the root.
 pub(crate) fn is_above(above: &str, path: &str) -> bool {
     !above.is_empty() && path.strip_prefix(above).is_some_and(|rest| rest.starts_with('/'))
 }

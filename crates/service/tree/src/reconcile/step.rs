@@ -1,4 +1,4 @@
-//! One node: what has to be done so that it is as it should be.
+//! The steps that bring one node to its wanted state.
 
 use bytes::Bytes;
 use wire::{Acl, OwnerKind, perms};
@@ -6,40 +6,40 @@ use wire::{Acl, OwnerKind, perms};
 /// One change of a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// It does not exist yet.
+    /// Create a node that does not exist yet.
     Create {
-        /// Its path.
+        /// The node's path.
         path: String,
-        /// Its data; `None` is null.
+        /// The node's data; `None` is null.
         data: Option<Bytes>,
-        /// Its access list.
+        /// The node's ACL.
         acl: Vec<Acl>,
-        /// What kind of node it is; never an ephemeral one.
+        /// The kind of node; never ephemeral.
         kind: OwnerKind,
     },
-    /// It has other data.
+    /// Replace the data of a node.
     Set {
-        /// Its path.
+        /// The node's path.
         path: String,
-        /// Its new data; `None` is null.
+        /// The new data; `None` is null.
         data: Option<Bytes>,
-        /// The version of what was compared.
+        /// The expected version: that of the data that was compared.
         version: i32,
     },
-    /// It should not be there.
+    /// Delete a node that should not exist.
     Delete {
-        /// Its path.
+        /// The node's path.
         path: String,
-        /// The version of what was compared.
+        /// The expected version: that of the node that was compared.
         version: i32,
     },
-    /// It has another access list.
+    /// Replace the ACL of a node.
     SetAcl {
-        /// Its path.
+        /// The node's path.
         path: String,
-        /// The new list.
+        /// The new ACL.
         acl: Vec<Acl>,
-        /// The version of the list that was compared.
+        /// The expected ACL version: that of the ACL that was compared.
         version: i32,
     },
 }
@@ -57,46 +57,47 @@ impl Step {
     }
 }
 
-/// A node as it should be.
+/// The wanted state of a node.
 #[derive(Clone, Copy, Debug)]
 pub struct Wanted<'a> {
-    /// Its data; `None` is null.
+    /// The node's data; `None` is null.
     pub data: Option<&'a [u8]>,
-    /// Its access list; `None` is open to all.
+    /// The node's ACL; `None` is the open ACL.
     pub acl: Option<&'a [Acl]>,
-    /// What kind of node it is; not an ephemeral one, for those cannot be made for others.
+    /// The kind of node. Not ephemeral, because an ephemeral node cannot be created for another
+    /// session.
     pub kind: OwnerKind,
 }
 
-/// A node as it is.
+/// The current state of a node.
 #[derive(Clone, Copy, Debug)]
 pub struct Present<'a> {
-    /// Its data; `None` is null.
+    /// The node's data; `None` is null.
     pub data: Option<&'a [u8]>,
-    /// Its access list; `None` is open to all.
+    /// The node's ACL; `None` is the open ACL.
     pub acl: Option<&'a [Acl]>,
-    /// Whether it belongs to a session.
+    /// Whether the node belongs to a session.
     pub is_ephemeral: bool,
-    /// The version of its data that a change may replace; -1 for any.
+    /// The data version that a change may replace; -1 for any.
     pub version: i32,
-    /// The same for its access list.
+    /// The ACL version that a change may replace; -1 for any.
     pub aversion: i32,
 }
 
-/// What makes a node as it should be: nothing if both are `None`.
+/// The steps that bring a node to its wanted state. Both are `None` if it needs no change.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Steps {
-    /// The node is created, or gets other data.
+    /// The step that creates the node or replaces its data.
     pub node: Option<Step>,
-    /// The node gets another access list.
+    /// The step that replaces the node's ACL.
     pub list: Option<Step>,
 }
 
-/// An ephemeral node is where an ordinary one should be. Its session must end before.
+/// An ephemeral node occupies the path of a regular node. Its session must end first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct InTheWay;
 
-/// What makes the node at `path` as it should be. The kind of a node that is there stays.
+/// The steps that bring the node at `path` to its wanted state. An existing node keeps its kind.
 ///
 /// # Errors
 /// [`InTheWay`].
@@ -122,7 +123,7 @@ pub fn difference(
     Ok(Steps { node: (wanted.data != present.data).then(set), list: (!is_same_list).then(set_acl) })
 }
 
-/// Whether a list lets everyone do everything. An empty one does, too.
+/// Whether an ACL grants all permissions to every client. An empty ACL does.
 fn is_open(acl: Option<&[Acl]>) -> bool {
     match acl {
         None | Some([]) => true,

@@ -1,4 +1,4 @@
-//! Random trees become equal, by steps that a server would accept.
+//! Tests that plans make random trees equal, using only steps that a server would accept.
 
 use crate::reconcile::{Next, Plan, Step, batch_len};
 use crate::{Config, Tree};
@@ -10,7 +10,7 @@ use wire::{
 };
 
 const SEEDS: u64 = 300;
-/// Few names, so that the trees have much in common. One sorts between a node and its children.
+/// Few names, so that the trees overlap a lot. One name sorts between a node and its children.
 const NAMES: [&str; 5] = ["a", "a-b", "b", "c", "quota"];
 
 fn tree() -> Tree {
@@ -24,7 +24,7 @@ fn apply(tree: &mut Tree, txn: Txn<'_>) {
     tree.apply(&TxnRecord { header, txn, digest: None }, &mut |_| {});
 }
 
-/// Does a step as a server would, which refuses what cannot be done.
+/// Applies a step, and panics if a server would reject it.
 fn take(tree: &mut Tree, step: &Step) {
     let node = tree.find(step.path());
     let list = |acl: &[Acl]| {
@@ -69,7 +69,7 @@ fn is_ephemeral(tree: &Tree, node: crate::NodeIndex) -> bool {
     matches!(tree.owner(node), OwnerKind::Ephemeral(_))
 }
 
-/// A step that some client might have done.
+/// A random step that a client could have performed.
 fn random_step(rng: &mut Rng, tree: &Tree) -> Option<Step> {
     let depth = rng.between(1, 4);
     let path: String = (0..depth).map(|_| format!("/{}", rng.pick(&NAMES))).collect();
@@ -114,7 +114,7 @@ fn limit(tree: &mut Tree, path: &str, limits: &str) {
     }
 }
 
-/// All that a restore brings back, by path.
+/// All the state that a restore recovers, by path.
 fn seen(tree: &Tree) -> BTreeMap<String, String> {
     let (mut walk, mut seen) = (tree.begin_walk(), BTreeMap::new());
     while tree.walk_next(&mut walk, 100, &mut |record| {
@@ -126,7 +126,7 @@ fn seen(tree: &Tree) -> BTreeMap<String, String> {
     seen
 }
 
-/// Carries out a plan. Returns how many steps it had.
+/// Executes a plan, and returns its number of steps.
 fn reconcile(wanted: &Tree, live: &mut Tree) -> usize {
     let (mut plan, mut steps, mut count) = (Plan::new(wanted, live), Vec::new(), 0);
     loop {
@@ -154,7 +154,7 @@ fn after_a_plan_the_trees_are_equal() {
         if rng.percent(50) {
             limit(&mut live, "/a", "count=6,bytes=-1");
         }
-        // Without sessions in the tree, everything comes back.
+        // Without ephemeral nodes in the live tree, everything is restored.
         let has_sessions = rng.percent(50);
         if !has_sessions {
             let ephemerals: Vec<String> = live.ephemerals(SessionId(7)).collect();
@@ -197,7 +197,7 @@ fn after_a_plan_the_trees_are_equal() {
     }
 }
 
-/// The wanted limits, and what is really there.
+/// The wanted limits, with the actual usage.
 fn expected_quota(wanted: &Tree, live: &Tree) -> Option<crate::Quota> {
     let mut quota = wanted.quota("/a")?;
     let mut fresh = tree();

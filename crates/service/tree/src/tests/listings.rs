@@ -1,10 +1,10 @@
-//! Listings that are kept say what the tree says, after every change.
+//! Tests that cached listings match the tree after every change.
 
 use super::{apply, create, tree};
 use crate::Tree;
 use crate::tests::model::Op;
 
-/// The names in what a reply holds.
+/// The names in an encoded listing, sorted.
 fn listed(tree: &Tree, path: &str) -> Vec<String> {
     let mut bytes = Vec::new();
     tree.put_children(tree.find(path).unwrap(), &mut bytes);
@@ -24,8 +24,8 @@ fn sorted(names: impl Iterator<Item = String>) -> Vec<String> {
     names
 }
 
-/// Two families change in turn, through the size from which listings are kept. Each is listed
-/// twice: the second time it may be a kept one.
+/// Two families change alternately, crossing the size threshold for caching. Each is listed twice,
+/// because the second listing may be the cached one.
 #[test]
 fn a_listing_follows_each_change_of_a_large_family() {
     let mut tree = tree();

@@ -9,7 +9,7 @@ use wire::{
     StatPersisted, Strings, Txn, TxnHeader, TxnRecord,
 };
 
-/// Which create transaction.
+/// The kind of create transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
     Plain,
@@ -19,7 +19,7 @@ pub(super) enum Kind {
     Ttl(i64),
 }
 
-/// Access lists worth trying.
+/// The ACLs that the tests use.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum List {
     Open,
@@ -70,7 +70,7 @@ pub(super) enum Op {
 }
 
 impl Op {
-    /// Hands the transaction to `then`, borrowed from parts that live as long.
+    /// Passes the transaction to `then`. It borrows from buffers that live only for that call.
     fn with_txn(&self, then: &mut dyn FnMut(Txn<'_>)) {
         let acls = |acl: &List| acl.bytes();
         match self {
@@ -125,7 +125,7 @@ impl Op {
     }
 }
 
-/// A log record of `op`, its time being 1000 ms and the zxid.
+/// A log record of `op`, with a time of 1000 ms plus the zxid.
 pub(super) fn record(session: i64, zxid: i64, op: &Op) -> Vec<u8> {
     let mut bytes = Vec::new();
     op.with_txn(&mut |txn| {
@@ -137,7 +137,7 @@ pub(super) fn record(session: i64, zxid: i64, op: &Op) -> Vec<u8> {
     bytes
 }
 
-/// The digest of a tree, from nothing but what it lists.
+/// The digest of a tree, recomputed from a walk.
 pub(super) fn digest(tree: &Tree) -> u64 {
     let mut sum = 0u64;
     let mut walk = tree.begin_walk();
@@ -147,7 +147,7 @@ pub(super) fn digest(tree: &Tree) -> u64 {
     sum
 }
 
-/// All that can be read from a tree and must be the same in an equal one.
+/// All observable state of a tree, for comparing two trees.
 pub(super) fn dump(tree: &Tree) -> Vec<String> {
     let mut lines = Vec::new();
     let mut paths = Vec::new();
@@ -187,7 +187,7 @@ pub(super) struct Model {
     pub(super) nodes: BTreeMap<String, ModelNode>,
     pub(super) sessions: BTreeMap<SessionId, i32>,
     pub(super) quotas: BTreeSet<String>,
-    /// Changes in order: event, path, list.
+    /// Changes in order: event, path, ACL.
     pub(super) changes: Vec<(EventType, String, Option<Vec<Acl>>)>,
 }
 
@@ -227,7 +227,7 @@ impl Model {
         self.nodes.keys().filter(of_session).cloned().collect()
     }
 
-    /// Applies a record; the errors of its operations.
+    /// Applies a record, and returns the error codes of its operations.
     pub(super) fn apply(&mut self, record: &TxnRecord<'_>) -> Vec<i32> {
         if let Txn::Multi(multi) = &record.txn {
             self.multi(&record.header, multi)

@@ -1,4 +1,5 @@
-//! Random histories: against the model, and through a snapshot that is taken while they go on.
+//! Tests with random histories: against the model, and with a snapshot that is taken while they
+//! run.
 
 use super::model::{Kind, List, Model, Op, digest, dump, record};
 use crate::{Change, Config, NodeIndex, Tree, TreeBuilder, Walk, digest_of};
@@ -10,7 +11,7 @@ use wire::{EventType, NodeRecord, OwnerRules, Stat, TxnDigest, TxnRecord};
 const RULES: OwnerRules = OwnerRules { extended_types: true, emulate_353_ttl: false };
 const CONFIG: Config = Config { digest: true, owners: RULES };
 
-/// Paths that a proposer would let through.
+/// Paths that a proposer would accept.
 fn good_path() -> impl Strategy<Value = String> {
     let name = prop_oneof![4 => "[abc]", 1 => "[ab]é{0,2}[a-z]{0,40}"];
     proptest::collection::vec(name, 1..4).prop_map(|names| format!("/{}", names.join("/")))
@@ -83,7 +84,7 @@ fn op(path: impl Strategy<Value = String> + Clone + 'static) -> BoxedStrategy<Op
             }),
         4 => p.clone().prop_map(|path| Op::Delete { path }),
         4 => (p.clone(), data(), version())
-            // Usage that a client spoils has a test of its own: the model reads only numbers.
+            // Usage that a client corrupts is tested separately; the model parses only numbers.
             .prop_filter("not usage", |(path, ..)| !path.ends_with("zookeeper_stats"))
             .prop_map(|(path, data, version)| Op::SetData { path, data, version }),
         2 => (p.clone(), list(), version())
@@ -102,7 +103,7 @@ fn any_op() -> impl Strategy<Value = Op> {
     prop_oneof![8 => one.clone(), 1 => proptest::collection::vec(one, 0..5).prop_map(Op::Multi)]
 }
 
-/// Applies to both and compares what each says of it.
+/// Applies a record to the tree and the model, and compares their results and changes.
 fn step(tree: &mut Tree, model: &mut Model, bytes: &[u8]) -> Result<(), TestCaseError> {
     let record = TxnRecord::decode(bytes).unwrap();
     let mut changes = Vec::new();
@@ -194,7 +195,7 @@ fn compare_node(
     Ok(())
 }
 
-/// Makes an operation into one that a proposer could have made in this state.
+/// Adjusts an operation so that a proposer could have produced it in this state.
 fn prepare(tree: &Tree, op: Op) -> Option<Op> {
     let exists = |path: &str| tree.find(path);
     match op {
@@ -224,7 +225,7 @@ fn prepare(tree: &Tree, op: Op) -> Option<Op> {
     }
 }
 
-/// A live tree with the log of all that it applied.
+/// A live tree with the log of every transaction that it applied.
 struct Live {
     tree: Tree,
     log: Vec<Vec<u8>>,
@@ -257,7 +258,7 @@ impl Live {
         self.log.push(bytes);
     }
 
-    /// Takes a snapshot, while these operations go on after so many nodes each.
+    /// Takes a snapshot while these operations run, listing the given number of nodes after each.
     fn walk(&mut self, during: Vec<(i64, Op, usize)>) -> (Walk, TreeBuilder) {
         let mut walk = self.tree.begin_walk();
         let mut builder = TreeBuilder::new(CONFIG);
@@ -275,7 +276,7 @@ impl Live {
     fn run(&mut self, session: i64, op: Op) {
         match prepare(&self.tree, op) {
             Some(Op::CloseSession { .. }) => {
-                // Half of them have the form of `closeSessionTxn.enabled=false`.
+                // Half of them use the format of `closeSessionTxn.enabled=false`.
                 let paths = self.tree.ephemerals(SessionId(session)).collect();
                 let paths = self.log.len().is_multiple_of(2).then_some(paths);
                 self.apply(session, &Op::CloseSession { paths });
@@ -286,7 +287,7 @@ impl Live {
     }
 }
 
-/// Restores from a walk's lists and replays the log behind it.
+/// Restores a tree from a walk's output, and replays the log after it.
 fn replay(live: &Live, builder: TreeBuilder, from: i64, seen: (base::Zxid, u64)) -> Tree {
     let mut tree = builder.finish(base::Zxid(from)).unwrap();
     assert_eq!(tree.digest(), digest(&tree));
@@ -349,7 +350,7 @@ proptest! {
         prop_assert_eq!(dump(&restored), dump(&live.tree));
     }
 
-    /// Requests that are replayed need the very tree in which they were worked out first.
+    /// Replayed requests need exactly the tree against which they were first executed.
     #[test]
     fn an_exact_snapshot_is_the_tree_at_its_beginning(
         before in proptest::collection::vec((1i64..4, op(good_path().boxed())), 0..60),

@@ -1,4 +1,4 @@
-//! Snapshots: what a walk lists and what a builder takes.
+//! Tests of snapshots: the output of walks, and the input that a builder accepts.
 
 use super::model::{Kind, List, Op};
 use super::{apply, create, create_as, text, tree};
@@ -67,7 +67,7 @@ fn section_18_quotas_are_rebuilt_from_the_nodes() {
     assert_eq!(tree.quotas().map(|quota| quota.path).collect::<Vec<_>>(), ["/a"]);
 }
 
-/// Members that work out requests must refuse the same ones, whenever they were started.
+/// Members that execute requests must reject the same ones, regardless of when they started.
 #[test]
 fn where_walks_are_exact_the_usage_of_a_quota_is_what_a_restore_counts() {
     for is_exact in [false, true] {
@@ -80,7 +80,7 @@ fn where_walks_are_exact_the_usage_of_a_quota_is_what_a_restore_counts() {
         apply(&mut tree, 1, &create("/a"));
         apply(&mut tree, 2, &create(quota));
         apply(&mut tree, 3, &create_as(Kind::Plain, &stats, data));
-        apply(&mut tree, 4, &create("/a/b")); // nobody counts it yet
+        apply(&mut tree, 4, &create("/a/b")); // no quota counts it yet
         apply(&mut tree, 5, &create_as(Kind::Plain, &limits, data));
         let counted = text(&tree, &stats);
         let data = data.map(<[u8]>::to_vec);

@@ -1,4 +1,5 @@
-//! Settings come from the order and the tree, and members that execute requests agree on them.
+//! Tests that settings are taken from the log and the tree, and that all members that execute
+//! requests agree on them.
 
 use super::super::harness::{House, create, request};
 use super::{OK, Ring, changing, remove};
@@ -14,7 +15,7 @@ use wire::{ErrorCode, OpCode, OwnerKind};
 const UNIMPLEMENTED: i32 = ErrorCode::Unimplemented.number();
 
 impl Ring {
-    /// Begins a view of these members, as a member does.
+    /// Begins a view of these members, as a real member does.
     fn begin_view_of(&mut self, members: &[usize]) {
         let file = |of: &usize| (NodeId(*of as u64 + 1), Some(self.houses[*of].config.rules()));
         let files: Files = members.iter().map(file).collect();
@@ -26,7 +27,8 @@ impl Ring {
         }
     }
 
-    /// Restarts a member on a snapshot of its tree, with TTL nodes enabled or not in its file.
+    /// Restarts a member from a snapshot of its tree, with TTL znodes enabled or disabled in its
+    /// file.
     fn restart(&mut self, of: usize, has_ttls: bool) {
         let mut house = House::without_quorum(|config| {
             (config.alone, config.server_id) = (false, of as u8 + 1);
@@ -40,7 +42,7 @@ impl Ring {
         self.begin_view_of(&[0, 1, 2]);
     }
 
-    /// Creates a node with a TTL of a minute at this member, and returns the error.
+    /// Creates a znode with a TTL of one minute on this member, and returns the error code.
     fn create_ttl(&mut self, of: usize, path: &str) -> i32 {
         let client = self.session(of);
         let body = |out: &mut Vec<u8>| {
