@@ -1,6 +1,7 @@
-//! The chroot: a prefix that the client adds to every path it sends and takes off what comes back.
+//! The chroot: a prefix that the client adds to every path it sends and strips from every path it
+//! receives.
 //!
-//! The server knows nothing of it. Invariant: empty, or a valid path other than `/`.
+//! The server is unaware of the chroot. Invariant: it is empty, or a valid path other than `/`.
 
 use wire::PathError;
 
@@ -9,10 +10,10 @@ use wire::PathError;
 pub struct Chroot(String);
 
 impl Chroot {
-    /// The prefix `path`; `/` and the empty text are none.
+    /// Makes a chroot of `path`. `/` and the empty string mean no chroot.
     ///
     /// # Errors
-    /// If it is no valid path.
+    /// If `path` is not a valid path.
     pub fn new(path: &str) -> Result<Chroot, PathError> {
         if path.is_empty() || path == "/" {
             return Ok(Chroot::default());
@@ -21,13 +22,13 @@ impl Chroot {
         Ok(Chroot(path.to_owned()))
     }
 
-    /// The prefix; empty for none.
+    /// The prefix; empty if there is no chroot.
     #[must_use]
     pub fn as_str(&self) -> &str {
         &self.0
     }
 
-    /// The server's name of the client's `path`.
+    /// Translates the client's `path` to the path on the server.
     #[must_use]
     pub fn add(&self, path: &str) -> String {
         if self.0.is_empty() {
@@ -39,8 +40,8 @@ impl Chroot {
         }
     }
 
-    /// The client's name of the server's `path`. What lies outside of the prefix (the ensemble's
-    /// configuration) keeps its name.
+    /// Translates the server's `path` to the client's path. A path outside the prefix (the
+    /// ensemble's configuration) is returned unchanged.
     #[must_use]
     pub fn strip<'a>(&self, path: &'a str) -> &'a str {
         match path.strip_prefix(self.0.as_str()) {

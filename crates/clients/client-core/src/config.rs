@@ -1,19 +1,20 @@
-//! The settings of a session, and what it takes to go on with one that exists.
+//! The settings of a session, and the credentials that resume an existing session.
 
 use crate::ConnectString;
 use std::time::Duration;
 use wire::PASSWORD_SIZE;
 
-/// The largest frame by default, in bytes: that of ZooKeeper's `jute.maxbuffer`.
+/// The default limit on the frame size, in bytes. It equals the default of ZooKeeper's
+/// `jute.maxbuffer`.
 pub const FRAME_SIZE_MAX_DEFAULT: usize = 0xf_ffff;
 
-/// What it takes to go on with a session on another connection, also from another process. Keep it
-/// like a password: everybody who has it can take the session over.
+/// The credentials that resume a session on another connection, even from another process. Keep
+/// them secret: any client that has them can take over the session.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Identity {
     /// The session's id; 0 if there is none yet.
     pub session_id: i64,
-    /// The password that the server gave with the session.
+    /// The password that the server issued for the session.
     pub password: [u8; PASSWORD_SIZE],
 }
 
@@ -29,49 +30,49 @@ impl std::fmt::Debug for Identity {
     }
 }
 
-/// The settings of one session. They do not change while it lives.
+/// The settings of one session. They are fixed for its lifetime.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// The servers to connect to, and the prefix of all paths. Name all servers that clients may
-    /// use: a client knows no others.
+    /// The servers to connect to, and the chroot. List all servers that clients may use: the client
+    /// does not discover others.
     pub servers: ConnectString,
     /// How long the session survives without a connection. Default: 30 s.
     ///
-    /// The server has bounds of its own, by default 2 and 20 of its ticks, and may grant another
-    /// value. If it is short, a pause of the client or an election among the servers ends the
-    /// session, and its ephemeral nodes with it. If it is long, it takes as long until others
-    /// notice that this client has died: a lock stays taken.
+    /// The server has its own bounds, by default 2 and 20 ticks, and may grant a different value.
+    /// With a short timeout, a client pause or a leader election expires the session and deletes
+    /// its ephemeral znodes. With a long timeout, other clients take that long to detect that this
+    /// client has died, and its locks stay held until then.
     pub session_timeout: Duration,
     /// A session to take over. [`Identity::NONE`], the default, opens a new one.
     pub resume: Identity,
-    /// Whether a server that has lost its quorum may serve this session. Default: no. Its reads can
-    /// be old, and it refuses writes; the client goes on looking for a better one.
+    /// Whether a server that has lost its quorum may serve this session. Default: no. Such a server
+    /// can return stale reads and rejects writes; the client keeps looking for a read-write server.
     pub read_only: bool,
-    /// How often a read is sent in all before lost connections make it fail. Default: 5. With 1 it
-    /// is never repeated. Writes are never sent twice.
+    /// How many times a read is sent in total before it fails with a connection loss. Default: 5.
+    /// With 1, reads are never retried. Writes are never sent twice.
     pub read_attempts: u32,
-    /// How many requests may be queued or unanswered. Default: 65,536. More are refused as
-    /// [`Error::Overloaded`](crate::Error::Overloaded), so that a lost connection does not fill the
-    /// memory.
+    /// How many requests may be queued or in flight. Default: 65,536. Further requests fail with
+    /// [`Error::Overloaded`](crate::Error::Overloaded), which bounds memory use while the client is
+    /// disconnected.
     pub outstanding_max: usize,
-    /// How many watchers the session may have. Default: 1,048,576. Further ones are refused in the
-    /// same way.
+    /// How many watchers the session may have. Default: 1,048,576. Further watchers are rejected
+    /// with the same error.
     pub watchers_max: usize,
-    /// The largest request, in bytes. Take the servers' `jute.maxbuffer`. A larger request is
-    /// refused here; if this is more than the servers accept, they close the connection, and every
-    /// write on its way has an unknown outcome.
+    /// The maximum request size, in bytes. Set it to the servers' `jute.maxbuffer`. The client
+    /// rejects a larger request without sending it. If a request exceeds the servers' limit, the
+    /// server closes the connection, and every write in flight has an unknown outcome.
     pub frame_size_max_bytes: usize,
-    /// When to take the session for over although no server has said so: after no server was heard
-    /// for this long. Default: `None`, which waits for a server. Take at least the session
-    /// time-out; a shorter time gives up sessions that still live.
+    /// The client treats the session as expired if it receives nothing from any server for this
+    /// long. Default: `None`, which waits until a server reports the expiry. Use at least the
+    /// session timeout; a shorter time abandons sessions that are still alive.
     pub expire_unheard_after: Option<Duration>,
-    /// The seed of everything random: the order of the servers, and the length of pauses. Give each
-    /// client another one, or all connect to the same server first.
+    /// The seed for all randomness: the order of the servers and the backoff jitter. Give each
+    /// client a different seed, or all clients connect to the same server first.
     pub seed: u64,
 }
 
 impl Config {
-    /// The defaults, for these servers.
+    /// The default settings for these servers.
     #[must_use]
     pub fn new(servers: ConnectString) -> Config {
         Config {

@@ -1,15 +1,15 @@
 //! Connect strings: `host[:port],host[:port],.../chroot`.
 //!
 //! A host is a name, an IPv4 address, or an IPv6 address in brackets; the port defaults to 2181.
-//! The chroot begins at the first slash and holds for all hosts.
+//! The chroot begins at the first slash and applies to all hosts.
 
 use crate::Chroot;
 use std::fmt;
 use std::str::FromStr;
 
-/// The port of a host that names none.
+/// The port that is used if a host specifies none.
 pub const DEFAULT_PORT: u16 = 2181;
-/// The most hosts in one connect string; ensembles have a handful.
+/// The maximum number of hosts in a connect string. Real ensembles have only a handful.
 pub const HOSTS_MAX: usize = 256;
 
 /// One server's address, not resolved.
@@ -31,7 +31,7 @@ impl fmt::Display for Host {
     }
 }
 
-/// The servers that a client may connect to, and the path that is its root there.
+/// The servers that a client may connect to, and its chroot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConnectString {
     /// The servers, in the order given; never empty.
@@ -40,13 +40,13 @@ pub struct ConnectString {
     pub chroot: Chroot,
 }
 
-/// Why a text is no connect string.
+/// Why a string is not a valid connect string.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ConnectStringError {
-    /// There is no host in it.
+    /// The string contains no host.
     #[error("no host in the connect string")]
     NoHosts,
-    /// There are more than [`HOSTS_MAX`].
+    /// The string contains more than [`HOSTS_MAX`] hosts.
     #[error("more than {HOSTS_MAX} hosts in the connect string")]
     TooManyHosts,
     /// A host is neither a name nor an address.
@@ -55,7 +55,7 @@ pub enum ConnectStringError {
     /// A port is not a number from 1 to 65535.
     #[error("{0:?} has no valid port")]
     BadPort(String),
-    /// The part behind the first slash is no valid path.
+    /// The chroot, which starts at the first slash, is not a valid path.
     #[error("{0:?} is no valid chroot")]
     BadChroot(String),
 }

@@ -1,51 +1,54 @@
-//! Why a request did not succeed, by what the caller can know and do.
+//! Request errors, classified by what the caller can know about the outcome and do about it.
 
 use wire::ErrorCode;
 
 /// The outcome of a request that did not succeed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    /// The server refused it: nothing was done.
+    /// The server rejected the request, which had no effect.
     #[error("refused by the server: {0:?}")]
     Refused(ErrorCode),
-    /// The server refused it with a number that has no name here.
+    /// The server rejected the request with an error code that this client does not know.
     #[error("refused by the server with the unknown code {0}")]
     RefusedWith(i32),
-    /// One operation of a multi was refused, so none was done.
+    /// One operation of a multi was rejected, so none was applied.
     #[error("operation {index} of the multi was refused: {code}")]
     MultiRefused {
         /// The position of the operation in the multi, from 0.
         index: usize,
-        /// The number of its error.
+        /// The error code of that operation.
         code: i32,
     },
-    /// The connection was lost while a write was on its way: it may have been done, or not.
+    /// The connection was lost while a write was in flight. The write may or may not have been
+    /// applied.
     #[error("connection lost: the write may or may not have been done")]
     Unknown,
-    /// The connection was lost too often to answer a read.
+    /// A read failed because the connection was lost on every attempt.
     #[error("connection lost before the answer came")]
     ConnectionLost,
-    /// The request's time is over.
+    /// The request timed out.
     #[error("timed out")]
     TimedOut {
-        /// Whether it is a write that was sent: it may have been done, or not.
+        /// Whether the request is a write that was already sent, and so may or may not have been
+        /// applied.
         outcome_unknown: bool,
     },
-    /// The session is over, and its ephemeral nodes with it.
+    /// The session has expired, and its ephemeral znodes are deleted.
     #[error("the session expired")]
     SessionExpired,
-    /// Credentials were refused; the session is of no more use.
+    /// The server rejected the credentials. The session can no longer be used.
     #[error("authentication failed")]
     AuthFailed,
-    /// The login of [`Input::Login`](crate::Input::Login) has failed; the session is of no more use.
+    /// The SASL authentication requested by [`Input::Login`](crate::Input::Login) failed. The
+    /// session can no longer be used.
     #[error("the login of {user:?} was refused: {why}")]
     LoginRefused {
         /// The name of the user.
         user: String,
-        /// The reason, and what to do if that is known.
+        /// The reason, and the remedy if one is known.
         why: String,
     },
-    /// The server has no linearizable reads; the session is of no more use.
+    /// The server does not support linearizable reads. The session can no longer be used.
     #[error("the server has no linearizable reads: only Quorate's have")]
     LinearizableReadsRefused,
     /// The client was closed.
@@ -57,7 +60,7 @@ pub enum Error {
     /// Another argument is not valid; nothing was sent.
     #[error("invalid argument: {0}")]
     InvalidArgument(&'static str),
-    /// The request is larger than a server takes; nothing was sent.
+    /// The request exceeds the size limit; nothing was sent.
     #[error("a request of {size} bytes is too large: the limit is {limit}")]
     TooLarge {
         /// The frame's size in bytes.
@@ -65,7 +68,7 @@ pub enum Error {
         /// The limit in bytes.
         limit: usize,
     },
-    /// The answer to a read is larger than this client accepts.
+    /// The response to a read is larger than this client accepts.
     #[error("an answer of {size} bytes is too large: the client's limit is {limit}")]
     ReplyTooLarge {
         /// The frame's size in bytes.
@@ -76,13 +79,13 @@ pub enum Error {
     /// Too many requests or watchers are outstanding; nothing was sent.
     #[error("too many requests or watchers are outstanding")]
     Overloaded,
-    /// The server's answer cannot be read. A write was done.
+    /// The server's response cannot be decoded. If the request was a write, it was applied.
     #[error("the server's answer cannot be read")]
     BadReply,
 }
 
 impl Error {
-    /// The error of a reply header's number, which is not 0.
+    /// Converts the nonzero error code of a reply header.
     #[must_use]
     pub fn of_code(code: i32) -> Error {
         match ErrorCode::from_number(code) {
@@ -95,7 +98,7 @@ impl Error {
         }
     }
 
-    /// Whether the session is over, and with it all that it held.
+    /// Whether the error means that the session has ended and lost everything it held.
     #[must_use]
     pub fn ends_session(&self) -> bool {
         matches!(self, Error::SessionExpired | Error::AuthFailed | Error::Closed)

@@ -1,8 +1,8 @@
-//! Cuts a byte stream into frames: a big-endian length, then that many bytes.
+//! Splits a byte stream into frames: a big-endian length, then that many bytes.
 
 use bytes::{Buf, Bytes, BytesMut};
 
-/// The bytes are no frames, or a frame is too large. The connection cannot be used any more.
+/// A frame's length is negative or too large. The connection can no longer be used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("a frame of {length} bytes is not allowed: the limit is {limit}")]
 pub struct FrameError {
@@ -12,10 +12,10 @@ pub struct FrameError {
     pub limit: usize,
 }
 
-/// The bytes that have come on a connection, which are taken out frame by frame.
+/// The receive buffer of a connection, which is consumed frame by frame.
 #[derive(Debug)]
 pub struct Frames {
-    /// The driver appends here what it reads.
+    /// The driver appends received bytes here.
     pub buffer: BytesMut,
     limit: usize,
 }
@@ -27,10 +27,10 @@ impl Frames {
         Frames { buffer: BytesMut::new(), limit }
     }
 
-    /// The payload of the next frame, if all of it is there.
+    /// The payload of the next frame, if it has been received completely.
     ///
     /// # Errors
-    /// If its length is negative or above the limit.
+    /// If the frame's length is negative or above the limit.
     pub fn next_frame(&mut self) -> Result<Option<Bytes>, FrameError> {
         let Some(head) = self.buffer.first_chunk::<4>() else { return Ok(None) };
         let length = i32::from_be_bytes(*head);

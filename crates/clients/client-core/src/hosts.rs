@@ -1,36 +1,37 @@
-//! Which server to try next, and how long to wait before.
+//! Server selection and reconnect backoff.
 //!
-//! Hosts are shuffled once and tried in turn. A round that reached none is followed by a wait that
-//! doubles from [`BACKOFF_MIN`] to the given maximum, with jitter, so that the clients of an
-//! ensemble that comes back do not all come at once.
+//! Hosts are shuffled once and tried in turn. After a round in which no server was reachable, the
+//! client backs off. The delay doubles from [`BACKOFF_MIN`] to the given maximum and has jitter, so
+//! that the clients of a recovering ensemble do not all reconnect at once.
 
 use crate::Host;
 use base::Rng;
 use std::time::Duration;
 
-/// The first pause after no server could be reached.
+/// The initial backoff after a round in which no server was reachable.
 const BACKOFF_MIN: Duration = Duration::from_millis(50);
 
-/// The servers in the order in which they are tried, and where in the list the client is.
+/// The servers in the order in which they are tried, and the client's position in that list.
 #[derive(Clone, Debug)]
 pub(crate) struct Hosts {
     /// Shuffled; never empty.
     hosts: Vec<Host>,
-    /// The one that was given out last.
+    /// The index of the host that was returned last.
     at: usize,
-    /// How many failed in a row in this round.
+    /// The number of consecutive failures in this round.
     failed: usize,
-    /// The next wait, before jitter.
+    /// The next backoff, before jitter.
     wait: Duration,
     /// How many of the failures in this round were handshakes that timed out.
     late: usize,
-    /// In how many rounds since the last success that was so for at least half of the servers.
+    /// The number of rounds since the last success in which the handshake timed out with at least
+    /// half of the servers.
     late_rounds: u32,
     rng: Rng,
 }
 
 impl Hosts {
-    /// The hosts in the order that `seed` gives.
+    /// Shuffles the hosts with `seed`.
     pub(crate) fn new(mut hosts: Vec<Host>, seed: u64) -> Hosts {
         assert!(!hosts.is_empty(), "a client has a server to go to");
         let mut rng = Rng::new(seed);
@@ -47,21 +48,24 @@ impl Hosts {
         &self.hosts[self.at]
     }
 
-    /// The server `step` positions behind the present one, without moving on: the one to probe.
+    /// The server `step` positions after the current one, without advancing. Used to pick a server
+    /// to probe.
     pub(crate) fn peek(&self, step: usize) -> &Host {
         &self.hosts[(self.at + step) % self.hosts.len()]
     }
 
-    /// How long a handshake may take. As in ZooKeeper's clients, all servers get their turn within
-    /// the session timeout. If that was too short for most of them, it doubles, up to half of
-    /// the timeout: a request that the client has given up may still move the session away from its
-    /// next connection, so a client that keeps giving up would never be served.
+    /// The handshake timeout. As in ZooKeeper's clients, the session timeout is divided among the
+    /// servers so that each can be tried. If that was too short for most servers, the handshake
+    /// timeout doubles, up to half of the session timeout. The reason: a connect request that the
+    /// client has abandoned can still move the session away from the next connection, so a client
+    /// that keeps timing out would never be served.
     pub(crate) fn handshake_time(&self, timeout: Duration) -> Duration {
         let share = timeout / u32::try_from(self.hosts.len()).unwrap_or(u32::MAX);
         share.saturating_mul(2_u32.saturating_pow(self.late_rounds)).min(timeout / 2).max(share)
     }
 
-    /// The handshake with the present server has timed out. [`Hosts::note_failure`] follows.
+    /// Records that the handshake with the current server timed out. The caller then calls
+    /// [`Hosts::note_failure`].
     pub(crate) fn note_late(&mut self) {
         self.late += 1;
     }
@@ -73,8 +77,8 @@ impl Hosts {
         }
     }
 
-    /// The present server could not be used. Returns how long to wait before the next one: nothing,
-    /// until all have failed.
+    /// Records that the current server could not be used. Returns how long to wait before trying
+    /// the next server, which is zero until all servers have failed.
     pub(crate) fn note_failure(&mut self, wait_max: Duration) -> Duration {
         self.failed += 1;
         if self.failed < self.hosts.len() {
@@ -89,7 +93,7 @@ impl Hosts {
         Duration::from_nanos(self.rng.between(nanos / 2, nanos))
     }
 
-    /// The present server has served for a while: the next failure begins with a short pause again.
+    /// Records that the connection to the current server has been stable, and resets the backoff.
     pub(crate) fn note_success(&mut self) {
         (self.late, self.late_rounds) = (0, 0);
         self.failed = 0;

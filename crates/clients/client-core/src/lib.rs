@@ -1,17 +1,21 @@
-//! The client's side of ZooKeeper's protocol as a machine without I/O.
+//! The client side of the ZooKeeper protocol, as a state machine without I/O.
 //!
-//! A [`Session`] is given one [`Input`] at a time (a connection is open, a frame has come, a
-//! request was submitted, time has passed), and answers with [`Output`]s (connect, send, complete
-//! this request, notify that watcher). It keeps the rules of the protocol: the handshake, the
-//! time-outs, the way to another server with the same session, and the watches that are set again
-//! there. With the same inputs and the same seed it does the same.
+//! A [`Session`] takes one [`Input`] at a time (a connection opened, a frame arrived, a request was
+//! submitted, time passed) and returns [`Output`]s (connect, send, complete this request, notify
+//! that watcher). It implements the handshake, the timeouts, failover to another server with the
+//! same session, and the re-registration of watches there. It is deterministic: the same inputs and
+//! seed give the same outputs.
 //!
-//! Guarantees:
+//! [`Recipes`] runs locks, queues, caches and other recipes on top of a session, also without I/O.
+//!
+//! # Invariants
 //! - Every submitted request is completed exactly once, unless it was cancelled.
-//! - The answers come in the order of the requests.
-//! - A write is never sent twice.
+//! - Responses are delivered in request order.
+//! - A write is never sent twice, even if a connection loss left its outcome unknown.
 //! - The outcome of a write is known, unless the error is [`Error::Unknown`], or
 //!   [`Error::TimedOut`] with `outcome_unknown`.
+//! - The client never shows a znode in an older state than it has shown before.
+//! - A lock is never reported as held when a server may have granted it to another client.
 
 mod chroot;
 mod config;

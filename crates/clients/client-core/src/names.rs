@@ -5,13 +5,13 @@ use jute::{Reader, put_string};
 use std::borrow::Cow;
 use wire::Strings;
 
-/// The names of a node's children, in no order. They stay in the frame that brought them, since most
-/// of those who stand in a long line look for two of them.
+/// The names of a znode's children, unordered. They are not copied out of the response frame,
+/// because most waiters in a long lock queue need only two of the names.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Names(Bytes);
 
 impl Names {
-    /// Takes a vector that was read from this frame.
+    /// Reads a vector of strings from `r`, which must be a reader over `frame`.
     pub(crate) fn read(frame: &Bytes, r: &mut Reader<'_>) -> Result<Names, jute::Error> {
         let start = frame.len() - r.rest().len();
         let is_empty = Strings::decode(r)?.is_none_or(|names| names.is_empty());
@@ -21,15 +21,15 @@ impl Names {
 
     fn strings(&self) -> Strings<'_> {
         let names = Strings::decode(&mut Reader::new(&self.0));
-        names.ok().flatten().unwrap_or_default() // no bytes are no names; others were checked
+        names.ok().flatten().unwrap_or_default() // empty means no names; else validated
     }
 
-    /// The names. Each is text in the frame, unless it is not UTF-8.
+    /// Iterates over the names. Each name borrows from the frame, unless it is invalid UTF-8.
     pub fn iter(&self) -> impl Iterator<Item = Cow<'_, str>> {
         self.strings().iter()
     }
 
-    /// The names, as values of their own.
+    /// The names as owned strings.
     #[must_use]
     pub fn to_vec(&self) -> Vec<String> {
         self.iter().map(Cow::into_owned).collect()
@@ -45,7 +45,7 @@ impl IntoIterator for Names {
     }
 }
 
-/// For models of servers.
+/// For mock servers.
 impl FromIterator<String> for Names {
     fn from_iter<T: IntoIterator<Item = String>>(names: T) -> Names {
         let (mut count, mut bytes) = (0, vec![0; 4]);

@@ -1,4 +1,4 @@
-//! Single writes and reads, as they stand alone or within a multi, and the kinds of node.
+//! Single writes and reads, standalone or within a multi, and the create modes of znodes.
 
 use crate::reply::Expect;
 use crate::request::{put_acl, usable, valid};
@@ -9,25 +9,25 @@ use std::borrow::Cow;
 use std::time::Duration;
 use wire::{Acl, MULTI_END, MultiHeader, OpCode, TTL_MAX_MS};
 
-/// How long a node lives, and whether its name gets a number.
+/// The lifetime of a znode, and whether its name gets a sequence number.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Mode {
-    /// The node stays until somebody deletes it.
+    /// The znode exists until a client deletes it.
     #[default]
     Persistent,
-    /// The node is deleted when the session that created it ends. It cannot have children.
+    /// The znode is deleted when the session that created it ends. It cannot have children.
     Ephemeral,
-    /// As `Persistent`; the server appends a number of ten digits to the name, larger than that of
-    /// each node created there before.
+    /// Like `Persistent`, but the server appends a ten-digit sequence number to the name. The
+    /// number is larger than that of any znode created earlier under the same parent.
     PersistentSequential,
-    /// As `Ephemeral`, with such a number. Locks and queues are built of these.
+    /// Like `Ephemeral`, with a sequence number. Locks and queues are built from these znodes.
     EphemeralSequential,
-    /// The node is deleted some time after its last child was.
+    /// The server deletes the znode some time after its last child is deleted.
     Container,
-    /// The node is deleted when it had no children and no write for this long, which is 1 ms at
-    /// least.
+    /// The server deletes the znode once it has had no children and no write for this long (at
+    /// least 1 ms).
     PersistentWithTtl(Duration),
-    /// As `PersistentWithTtl`, with a number of ten digits.
+    /// Like `PersistentWithTtl`, with a ten-digit sequence number.
     PersistentSequentialWithTtl(Duration),
 }
 
@@ -79,39 +79,39 @@ impl Mode {
 /// One write of a multi.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Op {
-    /// Creates a node.
+    /// Creates a znode.
     Create {
-        /// The path; a number is appended if the mode asks for one.
+        /// The path. A sequential mode appends a sequence number.
         path: String,
         /// Its data; null stays null.
         data: Option<Bytes>,
-        /// Its access list; not empty.
+        /// Its ACL, which must not be empty.
         acl: Vec<Acl>,
-        /// How long the node lives, and whether its name gets a number.
+        /// The lifetime of the znode, and whether its name gets a sequence number.
         mode: Mode,
     },
-    /// Deletes a node.
+    /// Deletes a znode.
     Delete {
-        /// The path of the node.
+        /// The path of the znode.
         path: String,
-        /// The data version that the node must have; [`ANY_VERSION`](crate::ANY_VERSION) for any.
+        /// The expected data version; [`ANY_VERSION`](crate::ANY_VERSION) matches any version.
         version: i32,
     },
-    /// Replaces a node's data.
+    /// Replaces a znode's data.
     SetData {
-        /// The path of the node.
+        /// The path of the znode.
         path: String,
         /// The new data; null stays null.
         data: Option<Bytes>,
-        /// The data version that the node must have; [`ANY_VERSION`](crate::ANY_VERSION) for any.
+        /// The expected data version; [`ANY_VERSION`](crate::ANY_VERSION) matches any version.
         version: i32,
     },
-    /// Changes nothing, and fails the whole multi if the node has another version.
+    /// Changes nothing, and fails the whole multi if the znode has a different version.
     Check {
-        /// The path of the node.
+        /// The path of the znode.
         path: String,
-        /// The data version that the node must have; [`ANY_VERSION`](crate::ANY_VERSION) asks only
-        /// that it exists.
+        /// The expected data version; [`ANY_VERSION`](crate::ANY_VERSION) only requires that the
+        /// znode exists.
         version: i32,
     },
 }
@@ -119,9 +119,9 @@ pub enum Op {
 /// One read of a multi-read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ReadOp {
-    /// Reads a node's data.
+    /// Reads a znode's data.
     Data(String),
-    /// Lists a node's children.
+    /// Lists a znode's children.
     Children(String),
 }
 
@@ -129,7 +129,7 @@ impl Op {
     pub(crate) fn validate(&self) -> Result<(), Error> {
         match self {
             Op::Create { path, acl, mode, .. } => {
-                // A sequence number makes a name of what ends with a slash.
+                // A sequential path may end with a slash: the sequence number then is the name.
                 let full: Cow<'_, str> =
                     if mode.is_sequential() { format!("{path}1").into() } else { path.into() };
                 if wire::validate_path(&full).is_err() {
@@ -149,7 +149,7 @@ impl Op {
         }
     }
 
-    /// The number of the operation, and the record that answers it.
+    /// The opcode, and the type of the response record.
     pub(crate) fn code(&self) -> (OpCode, Expect) {
         match self {
             Op::Create { mode, .. } => (mode.op(), Expect::Created),

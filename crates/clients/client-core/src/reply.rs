@@ -1,40 +1,40 @@
-//! What servers answer, read into owned values; data stays a slice of its frame.
+//! Server responses, decoded into owned values. Znode data remains a slice of its frame.
 
 use crate::{Chroot, Error, Names};
 use bytes::Bytes;
 use jute::{Decode, Reader};
 use wire::{Acl, Acls, ErrorCode, Id, MultiHeader, OpCode, Stat, Strings};
 
-/// The answer to a request that succeeded.
+/// The response to a request that succeeded.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Reply {
-    /// The request has succeeded, and has no other answer.
+    /// The request succeeded, and its response has no body.
     Done,
     /// The path that a sync was for.
     Path(String),
-    /// The path of the new node, with its number if it has one, and its stat.
+    /// The path of the new znode, including any sequence number, and its stat.
     Created(String, Stat),
-    /// The stat of the node after the change.
+    /// The stat of the znode after the change.
     Stat(Stat),
-    /// The stat of the node; `None` if there is none.
+    /// The stat of the znode; `None` if it does not exist.
     Exists(Option<Stat>),
     /// The data, which may be null, and the stat.
     Data(Option<Bytes>, Stat),
     /// Names of children.
     Children(Names),
-    /// Names of children, in no order, and the parent's stat.
+    /// Names of children, unordered, and the parent's stat.
     ChildrenWithStat(Vec<String>, Stat),
-    /// An access list and the node's stat.
+    /// A znode's ACL and stat.
     Acl(Vec<Acl>, Stat),
     /// One result for each operation.
     Multi(Vec<OpResult>),
     /// One outcome for each read.
     MultiRead(Vec<Result<ReadResult, Error>>),
-    /// The paths of the session's ephemeral nodes.
+    /// The paths of the session's ephemeral znodes.
     Paths(Vec<String>),
-    /// The number of nodes below a path.
+    /// The number of descendants of a znode.
     Count(i32),
-    /// The identities that the server knows the connection by. The id is a user's name, without a
+    /// The identities that the connection has authenticated as. Each id is a user name, without a
     /// password.
     Identities(Vec<Id>),
 }
@@ -42,13 +42,13 @@ pub enum Reply {
 /// The result of one operation of a multi.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum OpResult {
-    /// It has created a node, with this path and stat.
+    /// A znode was created, with this path and stat.
     Created(String, Stat),
-    /// It has deleted a node.
+    /// A znode was deleted.
     Deleted,
-    /// It has replaced the data; this is the new stat.
+    /// The data was replaced; this is the new stat.
     Set(Stat),
-    /// The node has the version that was asked for.
+    /// The znode has the expected version.
     Checked,
 }
 
@@ -57,11 +57,11 @@ pub enum OpResult {
 pub enum ReadResult {
     /// Data, which may be null, and stat.
     Data(Option<Bytes>, Stat),
-    /// Names of children, in no order.
+    /// Names of children, unordered.
     Children(Vec<String>),
 }
 
-/// The record with which the server answers a request.
+/// The type of the response record that a request expects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Expect {
     Nothing,
@@ -80,14 +80,14 @@ pub(crate) enum Expect {
     Identities,
 }
 
-/// Stat is 68 bytes and each of the others has a length at least.
+/// The minimum encoded size of a string: its length field.
 const STRING_SIZE_MIN: usize = 4;
 
 impl Expect {
-    /// The outcome that a reply with error number `err` and its body in `frame` from `at` on means.
+    /// Decodes a reply whose error code is `err` and whose body starts at offset `at` of `frame`.
     ///
     /// # Errors
-    /// The refusal, or [`Error::BadReply`].
+    /// The server's error, or [`Error::BadReply`].
     pub(crate) fn outcome(
         self,
         chroot: &Chroot,
@@ -168,8 +168,8 @@ impl Body<'_> {
             .collect()
     }
 
-    /// All results, or the refusal of the one operation that failed: those before it carry 0 and
-    /// those after it a code of their own.
+    /// Decodes all results, or the error of the operation that failed. In a failed multi, the
+    /// earlier operations have code 0 and the later ones a separate code.
     fn multi(&mut self) -> Result<Result<Reply, Error>, jute::Error> {
         let mut results = Vec::new();
         let mut refused = None;

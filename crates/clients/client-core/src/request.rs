@@ -1,6 +1,7 @@
-//! What a caller can ask for, checked and written as the bytes of a frame.
+//! The requests that a caller can make, with their validation and encoding.
 //!
-//! Paths are the client's; the chroot is added when they are written. Versions are -1 for any.
+//! Paths are relative to the client's chroot, which is added during encoding. A version of -1
+//! matches any version.
 
 use crate::op::{Op, ReadOp, encode_multi, encode_multi_read};
 use crate::reply::Expect;
@@ -12,77 +13,76 @@ use wire::{Acl, AddWatchMode, OpCode, WatcherType};
 
 /// The version that matches every version.
 pub const ANY_VERSION: i32 = -1;
-/// Where the ensemble's configuration stands, outside of every chroot.
+/// The path of the ensemble's configuration. No chroot applies to it.
 pub const CONFIG_PATH: &str = "/zookeeper/config";
 
-/// What a caller can ask a server for. A *watcher* is told of changes: see [`WatcherId`].
+/// A request to a server. A *watcher* is notified of changes: see [`WatcherId`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Request {
-    /// One write; a check alone is no request and is refused.
+    /// One write. A check is rejected, because it is valid only within a multi.
     Write(Op),
-    /// Several writes, all or none.
+    /// Several writes, applied atomically.
     Multi(Vec<Op>),
     /// Several reads in one round trip.
     MultiRead(Vec<ReadOp>),
-    /// Asks whether a node exists; a watch is set also where there is none.
+    /// Checks whether a znode exists. A watch is set even if it does not.
     Exists {
-        /// The path of the node.
+        /// The path of the znode.
         path: String,
-        /// The watcher of the next change of the node, or of its creation.
+        /// The watcher to notify when the znode is next created, changed or deleted.
         watch: Option<WatcherId>,
     },
-    /// Reads a node's data and stat.
+    /// Reads a znode's data and stat.
     GetData {
-        /// The path of the node.
+        /// The path of the znode.
         path: String,
-        /// The watcher of the next change of the data, or of the deletion.
+        /// The watcher to notify when the znode is next changed or deleted.
         watch: Option<WatcherId>,
     },
-    /// Reads the ensemble's configuration, which no chroot hides.
+    /// Reads the ensemble's configuration, regardless of the chroot.
     GetConfig {
-        /// The watcher of the next change of the configuration.
+        /// The watcher to notify when the configuration next changes.
         watch: Option<WatcherId>,
     },
-    /// Lists a node's children.
+    /// Lists a znode's children.
     Children {
         /// The path of the parent.
         path: String,
-        /// The watcher of the next child that is created or deleted.
+        /// The watcher to notify when a child is next created or deleted.
         watch: Option<WatcherId>,
     },
-    /// Lists a node's children; the answer holds the parent's stat as well.
+    /// Lists a znode's children, and also returns the parent's stat.
     ChildrenWithStat {
         /// The path of the parent.
         path: String,
-        /// The watcher of the next child that is created or deleted.
+        /// The watcher to notify when a child is next created or deleted.
         watch: Option<WatcherId>,
     },
-    /// Reads a node's access list and stat.
+    /// Reads a znode's ACL and stat.
     GetAcl {
-        /// The path of the node.
+        /// The path of the znode.
         path: String,
     },
-    /// Replaces a node's access list.
+    /// Replaces a znode's ACL.
     SetAcl {
-        /// The path of the node.
+        /// The path of the znode.
         path: String,
-        /// The new list; not empty.
+        /// The new ACL, which must not be empty.
         acl: Vec<Acl>,
-        /// The version that the list must have, which is not that of the data; [`ANY_VERSION`] for
-        /// any.
+        /// The expected ACL version (not the data version); [`ANY_VERSION`] matches any version.
         version: i32,
     },
-    /// Waits until this server has applied all that the leader had committed. Reads behind it see
-    /// that.
+    /// Waits until this server has applied everything that the leader had committed. Later reads
+    /// reflect those writes.
     Sync {
         /// Any valid path; it makes no difference.
         path: String,
     },
-    /// Sets a watch that stays until it is removed, and reports every change.
+    /// Sets a persistent watch, which reports every change until it is removed.
     AddWatch {
-        /// The path of the node, which need not exist.
+        /// The path of the znode, which need not exist.
         path: String,
-        /// Whether only the node is watched, or everything below it as well.
+        /// Whether to watch only the znode, or its descendants as well.
         mode: AddWatchMode,
         /// The watcher that gets the events.
         watcher: WatcherId,
@@ -96,19 +96,20 @@ pub enum Request {
         /// The type of the watches; `Any` for all.
         which: WatcherType,
     },
-    /// Lists the session's ephemeral nodes.
+    /// Lists the session's ephemeral znodes.
     Ephemerals {
-        /// The beginning of their paths.
+        /// Only paths with this prefix are listed.
         prefix: String,
     },
-    /// Counts the nodes below a node, at every depth.
+    /// Counts the descendants of a znode.
     DescendantCount {
-        /// The path of the node.
+        /// The path of the znode.
         path: String,
     },
-    /// Lists the identities that the server knows this connection by.
+    /// Lists the identities that this connection has authenticated as.
     WhoAmI,
-    /// Changes the members of the ensemble, either by `joining` and `leaving` or by `members`.
+    /// Reconfigures the ensemble, either incrementally with `joining` and `leaving`, or by
+    /// replacing the membership with `members`.
     Reconfig {
         /// Members to add or change, `server.N=...` separated by commas.
         joining: Option<String>,
@@ -116,14 +117,14 @@ pub enum Request {
         leaving: Option<String>,
         /// The whole new membership.
         members: Option<String>,
-        /// The version that the present configuration must have; -1 for any.
+        /// The expected version of the current configuration; -1 matches any version.
         config_id: i64,
     },
-    /// Adds an identity to this connection and to all that follow it.
+    /// Adds credentials to this connection and to all later connections of the session.
     Auth {
-        /// The scheme, such as `digest`, that tells the server how to check the credentials.
+        /// The authentication scheme, such as `digest`.
         scheme: String,
-        /// The credentials in the form that the scheme asks for.
+        /// The credentials, in the scheme's format.
         credentials: Bytes,
     },
 }
@@ -162,7 +163,7 @@ impl Request {
         }
     }
 
-    /// The watcher that it sets.
+    /// The watcher that the request registers, if any.
     pub(crate) fn watcher_mut(&mut self) -> Option<&mut WatcherId> {
         match self {
             Request::Exists { watch, .. }
@@ -187,7 +188,7 @@ impl Request {
         }
     }
 
-    /// Whether it may change something, so that a lost connection leaves its outcome unknown.
+    /// Whether the request may change state, so that a connection loss leaves its outcome unknown.
     pub(crate) fn is_write(&self) -> bool {
         match self {
             Request::Write(_)
@@ -212,7 +213,7 @@ impl Request {
         }
     }
 
-    /// The watch that its success sets.
+    /// The watch that the request sets if it succeeds.
     pub(crate) fn registration(&self, chroot: &Chroot) -> Option<Registration> {
         let (watcher, kind, path) = match self {
             Request::Exists { path, watch } | Request::GetData { path, watch } => {
@@ -246,7 +247,7 @@ impl Request {
         Some(Registration { watcher: Some(watcher), kind, path })
     }
 
-    /// The number of the operation, and the record that answers it.
+    /// The opcode, and the type of the response record.
     pub(crate) fn code(&self) -> (OpCode, Expect) {
         match self {
             Request::Write(op) => op.code(),
@@ -271,8 +272,8 @@ impl Request {
         }
     }
 
-    /// Appends the body to `out`. Removals and auth have frames of their own, which the session
-    /// makes.
+    /// Appends the body to `out`. The session builds the frames for watch removals and auth
+    /// requests itself.
     pub(crate) fn encode(&self, chroot: &Chroot, out: &mut Vec<u8>) {
         match self {
             Request::Write(op) => op.encode(chroot, out),

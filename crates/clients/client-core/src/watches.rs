@@ -1,29 +1,31 @@
 //! The watchers of a session, which outlive its connections.
 //!
-//! For a connection the server only knows *that* a path is watched, and by which kind of watch.
-//! Here any number of watchers share such a watch. Paths are those of the server, chroot included.
+//! For each connection, the server knows only *that* a path is watched, and with which kind of
+//! watch. On the client, any number of watchers share such a watch. Paths are server paths,
+//! including the chroot.
 //! Invariant: `owner` and `by_path` hold the same watches, and no list in `by_path` is empty.
 
 use std::collections::BTreeMap;
 use wire::{EventType, WatcherType};
 
-/// The caller's number for a watcher. A session uses each only once.
+/// A watcher's id, chosen by the caller. It must not be reused within a session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct WatcherId(pub u64);
 
-/// What has happened to a watched node, or to the watch itself.
+/// What has happened to a watched znode, or to the watch itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum EventKind {
-    /// The node was created.
+    /// The znode was created.
     Created,
-    /// The node was deleted.
+    /// The znode was deleted.
     Deleted,
-    /// The node's data was replaced.
+    /// The znode's data was replaced.
     DataChanged,
     /// A child was created or deleted.
     ChildrenChanged,
-    /// The watch was set again after a lost connection, and changes in between were not reported.
-    /// Only watches that stay get this; a one-shot watch is told of the change that it missed.
+    /// The watch was re-registered after a connection loss, and changes in between were not
+    /// reported. Only persistent watches get this event; a one-time watch fires for the change that
+    /// it missed.
     Resumed,
     /// The watch was removed, and gets no more events.
     Removed,
@@ -32,26 +34,26 @@ pub enum EventKind {
 /// An event for one watcher.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Event {
-    /// The change, or the fate of the watch itself.
+    /// The kind of change to the znode or to the watch.
     pub kind: EventKind,
-    /// The path of the node, as the client names it.
+    /// The path of the znode, relative to the chroot.
     pub path: String,
-    /// The transaction that caused it; -1 if the server does not say.
+    /// The zxid of the transaction that caused the event; -1 if the server does not report it.
     pub zxid: i64,
 }
 
-/// The kinds of watches. On a new connection they are set again, each kind in a list of its own.
+/// The kinds of watches. On a new connection they are re-registered in one list per kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Kind {
-    /// One event, for a node that existed when the watch was set.
+    /// A one-time watch on a znode that existed when the watch was set.
     Data,
-    /// One event, for a node that did not exist.
+    /// A one-time watch on a znode that did not exist.
     Exist,
-    /// One event, for the children of a node.
+    /// A one-time watch on a znode's children.
     Child,
-    /// All events of a node.
+    /// A persistent watch on a znode.
     Persistent,
-    /// All events of a node and of everything below it.
+    /// A persistent watch on a znode and its descendants.
     Recursive,
 }
 
@@ -82,7 +84,7 @@ impl Kind {
 /// A watch that a request sets if it succeeds.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Registration {
-    /// The watcher; `None` if the caller has given up since.
+    /// The watcher; `None` if the request has since been cancelled or timed out.
     pub(crate) watcher: Option<WatcherId>,
     pub(crate) kind: Kind,
     pub(crate) path: String,
@@ -91,18 +93,19 @@ pub(crate) struct Registration {
 /// Lists of paths, one per kind in the order of [`Kind::ALL`].
 pub(crate) type PathLists<'a> = [Vec<&'a str>; 5];
 
-/// Path text in one setWatches, in bytes, as ZooKeeper's clients bound it.
+/// The maximum total length of the paths in one setWatches request, in bytes, as in ZooKeeper's
+/// clients.
 const SET_WATCHES_TEXT_MAX: usize = 128 * 1024;
 
-/// All watchers of a session, with what they watch.
+/// All watchers of a session, and their watches.
 #[derive(Debug, Default)]
 pub(crate) struct Watches {
     /// The watchers of each path, by the kind of the watch.
     by_path: BTreeMap<Kind, BTreeMap<String, Vec<WatcherId>>>,
     /// The watch of each watcher.
     owner: BTreeMap<WatcherId, (Kind, String)>,
-    /// How many requests are under way that will set a watch, by path and by the server's type of
-    /// the watch. Such a watch must not be removed meanwhile.
+    /// The number of outstanding requests that will set a watch, by path and watcher type. Such a
+    /// watch must not be removed meanwhile.
     pending: BTreeMap<(String, i32), u32>,
 }
 
@@ -133,7 +136,7 @@ impl Watches {
         self.by_path.entry(kind).or_default().entry(path).or_default().push(watcher);
     }
 
-    /// Removes a watcher; returns what it has watched.
+    /// Removes a watcher, and returns the kind and path of its watch.
     pub(crate) fn remove(&mut self, watcher: WatcherId) -> Option<(Kind, String)> {
         let (kind, path) = self.owner.remove(&watcher)?;
         if let Some(paths) = self.by_path.get_mut(&kind)
@@ -151,7 +154,7 @@ impl Watches {
         self.owner.get(&watcher).map(|(kind, path)| (*kind, path.as_str()))
     }
 
-    /// The watchers on a path that a removal of `which` takes.
+    /// The watchers on a path that a removal of type `which` affects.
     pub(crate) fn on(&self, path: &str, which: WatcherType) -> Vec<WatcherId> {
         Kind::ALL
             .into_iter()
@@ -168,7 +171,8 @@ impl Watches {
         types.into_iter().any(|t| self.pending.contains_key(&(path.to_owned(), t as i32)))
     }
 
-    /// Whether a path is watched, or about to be, in a way that a removal of `which` leaves.
+    /// Whether a path has a watch, set or pending, that a removal of type `which` would leave in
+    /// place.
     pub(crate) fn has_others(&self, path: &str, which: WatcherType) -> bool {
         let others = [
             WatcherType::Data,
@@ -183,7 +187,7 @@ impl Watches {
                 .any(|other| !self.on(path, other).is_empty() || self.is_pending(path, other))
     }
 
-    /// The watchers that get this event. One-shot watches are removed.
+    /// The watchers that get this event. One-time watches are removed.
     pub(crate) fn trigger(&mut self, event: EventType, path: &str) -> Vec<WatcherId> {
         let kinds: &[Kind] = match event {
             EventType::NodeCreated | EventType::NodeDataChanged => {
@@ -213,7 +217,7 @@ impl Watches {
         told
     }
 
-    /// The watchers of watches that stay, with their paths.
+    /// The watchers of persistent watches, with their paths.
     pub(crate) fn lasting(&self) -> Vec<(WatcherId, String)> {
         [Kind::Persistent, Kind::Recursive]
             .iter()
@@ -223,7 +227,7 @@ impl Watches {
             .collect()
     }
 
-    /// All that is watched, in lists whose path text stays below the bound of one request.
+    /// All watched paths, split into chunks that each fit into one setWatches request.
     pub(crate) fn chunks(&self) -> Vec<PathLists<'_>> {
         let mut chunks: Vec<PathLists<'_>> = Vec::new();
         let mut text = usize::MAX;
@@ -246,7 +250,7 @@ fn pending_key(registration: &Registration) -> (String, i32) {
     (registration.path.clone(), registration.kind.watcher_type() as i32)
 }
 
-/// The path itself, then all above it up to the root.
+/// The path itself, then its ancestors up to the root.
 fn ancestors(path: &str) -> impl Iterator<Item = &str> {
     std::iter::successors(Some(path), |path| match path.rfind('/')? {
         0 if path.len() > 1 => Some("/"),

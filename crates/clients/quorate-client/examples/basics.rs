@@ -14,14 +14,14 @@ async fn main() -> Result<(), Error> {
     let node = client.create("/basics/item-", "first").mode(Mode::EphemeralSequential).await?;
     println!("created {}", node.path);
 
-    // Three requests on their way at once; the answers come in this order.
+    // Three pipelined requests. The responses arrive in this order.
     let (read, write, again) =
         (client.get(&node.path), client.set(&node.path, "second", Some(0)), client.get(&node.path));
     println!("{:?}", read.await?.0);
     println!("version {}", write.await?.version);
     println!("{:?}", again.await?.0);
 
-    // Somebody who has not seen the change cannot overwrite it.
+    // A client that has not seen the change cannot overwrite it.
     match client.set(&node.path, "third", Some(0)).await {
         Err(Error::BadVersion) => println!("the version is another by now"),
         other => println!("{other:?}"),

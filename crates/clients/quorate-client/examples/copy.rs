@@ -1,9 +1,9 @@
-//! Measures a cache: how long the first copy of so many nodes takes and how much memory it needs, how
-//! soon changes are known, and how long it takes to catch up after a lost connection.
+//! Measures a cache: the time and memory that the initial load of a given number of znodes takes,
+//! how quickly changes reach the cache, and how long it takes to catch up after a connection loss.
 //!
 //! `cargo run --release -p quorate-client --example copy -- 127.0.0.1:2181 100000 [single]`
 
-// The proxy is the tests'.
+// The proxy is shared with the tests.
 #![allow(clippy::unwrap_used, missing_docs, unreachable_pub, dead_code)]
 
 #[path = "../tests/proxy.rs"]
@@ -13,9 +13,9 @@ use proxy::Proxy;
 use quorate_client::{Client, Error};
 use std::time::Instant;
 
-/// How many nodes a folder has.
+/// The number of children per parent znode.
 const FOLDER: usize = 1000;
-/// How many changes are waited for.
+/// The number of changes to wait for.
 const CHANGES: usize = 10_000;
 
 #[tokio::main(flavor = "multi_thread", worker_threads = 2)]
@@ -65,7 +65,7 @@ fn path(root: &str, n: usize) -> String {
     format!("{root}/{}/node-{n}", n / FOLDER)
 }
 
-/// Creates the nodes, unless they are there.
+/// Creates the znodes, unless they already exist.
 async fn fill(client: &Client, root: &str, count: usize) -> Result<(), Error> {
     if client.exists(root).await?.is_some() {
         return Ok(());
@@ -82,7 +82,7 @@ async fn fill(client: &Client, root: &str, count: usize) -> Result<(), Error> {
     Ok(())
 }
 
-/// The memory of this process.
+/// The resident memory of this process.
 fn memory_bytes() -> usize {
     let pages = std::fs::read_to_string("/proc/self/statm").unwrap();
     pages.split(' ').nth(1).unwrap().parse::<usize>().unwrap() * 4096

@@ -1,6 +1,7 @@
-//! Elects one of several processes without a lock: each stands with an ephemeral sequential node, the
-//! lowest leads, everyone else watches the one before.
-//! `cargo run --example leader -- localhost:2181 name`, several times.
+//! Leader election without the lock recipe. Each process creates an ephemeral sequential znode. The
+//! process with the lowest number leads, and every other process watches its predecessor.
+//!
+//! Run `cargo run --example leader -- localhost:2181 name` several times.
 
 use quorate_client::{Client, Error, Mode, State};
 
@@ -26,14 +27,15 @@ async fn main() -> Result<(), Error> {
         }
     }
     println!("{name} leads");
-    // Without a connection nobody knows whether the session lives: a leader must stop acting.
+    // Without a connection the session may have expired, so a leader must stop acting.
     let mut status = client.subscribe();
     let lost = status.wait_for(|s| s.state == State::Suspended || s.state.is_final()).await;
     println!("{name} leads no more: {:?}", lost.map(|status| status.state));
     Ok(())
 }
 
-/// Creates our node, exactly once even if an answer is lost: the name in it tells.
+/// Creates this process's znode exactly once. If a response is lost, the znode is found by its
+/// name.
 async fn stand(client: &Client, name: &str) -> Result<String, Error> {
     loop {
         let path = format!("{ELECTION}/{name}-");
@@ -52,7 +54,7 @@ async fn stand(client: &Client, name: &str) -> Result<String, Error> {
     }
 }
 
-/// Who stands right before `me`; none if `me` is the lowest.
+/// The predecessor of `me`; `None` if `me` has the lowest number.
 async fn before(client: &Client, me: &str) -> Result<Option<String>, Error> {
     let number = |name: &str| name.rsplit('-').next().map(str::to_owned);
     let mut standing = client.children(ELECTION).await?;

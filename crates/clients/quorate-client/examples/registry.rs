@@ -1,4 +1,4 @@
-//! Offers a service and calls it, for as long as it is told to.
+//! Registers a service, discovers it, and connects to it three times.
 //!
 //! `cargo run -p quorate-client --features registry --example registry -- 127.0.0.1:8500`
 
@@ -28,7 +28,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         let Some(instance) = greeter.pick() else { break };
         match TcpStream::connect(instance.authority()).await {
             Ok(_) => println!("{} answers", instance.authority()),
-            // Somebody else is chosen the next time.
+            // The next pick avoids this instance.
             Err(_) => greeter.failed(&instance),
         }
     }

@@ -1,12 +1,13 @@
-//! A storm of reconnects: clients behind a proxy that cuts all connections again and again.
+//! A reconnect storm: clients behind a proxy that repeatedly cuts all connections.
 //!
 //! `cargo run --release -p quorate-client --example storm -- [--minutes N] [--clients N] HOSTS`
 //!
-//! Workers create nodes, many at a time, and keep account of every outcome; watchers follow a clock
-//! that others set. Fails if an acknowledged write is missing, if any was done twice, if one was
-//! done that was said not to be, if a watcher misses the clock's last value, or if a session is lost.
+//! Workers create znodes in batches and record every outcome. Watchers follow a clock znode that
+//! another client updates. The run fails if an acknowledged write is missing, a write was applied
+//! twice, a write was applied although its error said otherwise, a watcher misses the clock's last
+//! value, or a session is lost.
 
-// The proxy is the tests'.
+// The proxy is shared with the tests.
 #![allow(clippy::unwrap_used, missing_docs, unreachable_pub, dead_code)]
 
 #[path = "../tests/proxy.rs"]
@@ -23,7 +24,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 const ROOT: &str = "/storm";
 const CLOCK: &str = "/storm/clock";
-/// Creates in one batch of a worker.
+/// The number of creates in one batch of a worker.
 const BATCH: usize = 100;
 /// How long a watcher may take to see the clock's last value.
 const CATCH_UP_TIME_MAX: Duration = Duration::from_secs(60);
@@ -136,7 +137,7 @@ async fn storm(options: &Options) -> Result<Arc<Totals>, Error> {
     Ok(totals)
 }
 
-/// Cuts, at intervals from nothing to most of a second, and sets the clock.
+/// Updates the clock and cuts the connections, at intervals of 0 to 700 ms.
 async fn blow(
     options: &Options,
     proxy: &Proxy,
@@ -148,7 +149,7 @@ async fn blow(
     let mut ticks = 0_u64;
     while Instant::now() < end {
         ticks += 1;
-        // No order is asked of these numbers but that they differ.
+        // The intervals only need to vary; they need not be random.
         sleep(Duration::from_millis(ticks.wrapping_mul(7919) % 701)).await;
         direct.set(CLOCK, ticks.to_string(), None).await?;
         proxy.set_open(!ticks.is_multiple_of(5));
@@ -163,7 +164,7 @@ async fn blow(
     Ok(())
 }
 
-/// Creates batches of nodes, then counts through a connection that is never cut.
+/// Creates batches of znodes, then verifies them through a connection that is never cut.
 async fn work(
     worker: usize,
     client: Client,
@@ -186,11 +187,11 @@ async fn work(
         for call in calls {
             outcomes.push(call.await);
         }
-        // What was cut off may still be on its way through the server.
+        // Writes from a cut connection may still be in progress on the server.
         client.sync("/").await.or_else(|e| if e.is_retryable() { Ok(()) } else { Err(e) })?;
         count(&parent, &outcomes, &direct, &totals).await?;
     }
-    // The session goes on for its follower, who has the other handle.
+    // The session stays open for `follow`, which has the other handle.
     Ok(())
 }
 
@@ -229,7 +230,8 @@ async fn count<T>(
     direct.delete(parent, None).await
 }
 
-/// Follows the clock with one-shot watches and a lasting one; both must lead to its last value.
+/// Follows the clock with one-time watches and with a persistent watch. Both must reach its last
+/// value.
 async fn follow(
     client: Client,
     direct: Client,

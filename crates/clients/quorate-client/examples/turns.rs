@@ -1,8 +1,9 @@
-//! Many clients that want one lock, each again as soon as it has given it back.
+//! Many clients contend for one lock, and each requests it again as soon as it has released it.
+//!
 //! `cargo run --release --example turns -- HOSTS CLIENTS`
 //!
-//! Says `ready` when each of them may have had its turn, then how often the lock was taken: once for
-//! each line that it reads. Ends with its input.
+//! Prints `ready` once the lock has been acquired as many times as there are clients. Then prints
+//! the total number of acquisitions for each line on stdin, and exits at the end of the input.
 
 use quorate_client::{Client, Error};
 use std::sync::Arc;

@@ -1,5 +1,5 @@
-//! Prints what happens below a node, and how the session stands:
-//! `cargo run --example watch -- localhost:2181 /path`.
+//! Prints the changes in a subtree, and the state of the session: `cargo run --example watch --
+//! localhost:2181 /path`.
 
 use quorate_client::{Client, Error, EventKind};
 

@@ -12,10 +12,10 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 
-/// How many events a watch holds for its consumer by default.
+/// The default number of events that a watch buffers for its consumer.
 const WATCH_BUFFER_DEFAULT: usize = 1024;
 
-/// The settings of a client. Everything has a default but the servers.
+/// The settings of a client. Everything except the servers has a default.
 ///
 /// ```
 /// use quorate_client::Client;
@@ -64,32 +64,33 @@ impl Builder {
         self
     }
 
-    /// How long the session survives without a connection. Default: 30 s. Servers have bounds of
-    /// their own and may grant another value.
+    /// How long the session survives without a connection. Default: 30 s. Servers have their own
+    /// bounds and may grant a different value.
     ///
-    /// If it is short, a pause of this process or an election among the servers ends the session
-    /// and deletes its ephemeral nodes. If it is long, others wait as long for a lock whose holder
-    /// has died.
+    /// With a short timeout, a pause of this process or a leader election expires the session and
+    /// deletes its ephemeral znodes. With a long timeout, other clients wait that long for a lock
+    /// whose holder has died.
     pub fn session_timeout(self, timeout: Duration) -> Self {
         self.with(|config| config.session_timeout = timeout)
     }
 
-    /// How long [`Builder::connect`] waits for a session. Default: the session time-out.
+    /// How long [`Builder::connect`] waits for a session. Default: the session timeout.
     pub fn connect_timeout(mut self, timeout: Duration) -> Self {
         self.connect_timeout = Some(timeout);
         self
     }
 
-    /// How long every call may take. Default: as long as the session lives, through any number of
-    /// lost connections. When the time is over, a write may have been done: see
+    /// The timeout of every call. Default: none, so a call waits as long as the session lives,
+    /// across any number of reconnects. A write that times out may still have been applied: see
     /// [`Error::outcome_unknown`].
     pub fn request_timeout(mut self, timeout: Duration) -> Self {
         self.request_timeout = Some(timeout);
         self
     }
 
-    /// Accepts servers that have lost their quorum, for reads that may be old; they refuse writes.
-    /// Meanwhile the client looks for a server that takes writes. Default: no.
+    /// Allows connections to read-only servers, which have lost their quorum. They may return stale
+    /// reads, and they reject writes. The client keeps looking for a read-write server meanwhile.
+    /// Default: no.
     pub fn read_only(self, allowed: bool) -> Self {
         self.with(|config| config.read_only = allowed)
     }
@@ -100,8 +101,8 @@ impl Builder {
         self
     }
 
-    /// Encrypts all connections. Servers take TLS at a port of its own, `secureClientPort`. Default:
-    /// plain text.
+    /// Encrypts all connections. Servers accept TLS on a separate port, `secureClientPort`.
+    /// Default: plain text.
     ///
     /// ```
     /// use quorate_client::Client;
@@ -123,15 +124,15 @@ impl Builder {
         self
     }
 
-    /// Logs in on every connection, by SASL with DIGEST-MD5. The session then has the identity
-    /// `sasl:` with this name. The password does not go over the wire, but all else does as it is:
-    /// use TLS as well.
+    /// Authenticates on every connection with SASL DIGEST-MD5. The session then has the identity
+    /// `sasl:` followed by the user name. The password is not sent over the network, but all other
+    /// traffic is unencrypted, so use TLS as well.
     pub fn login(mut self, user: &str, password: &str) -> Self {
         self.login = Some(Login::Password(user.to_owned(), sasl::Password::new(password)));
         self
     }
 
-    /// Takes over what ZooKeeper's client properties say.
+    /// Applies the settings from ZooKeeper client properties.
     pub fn properties(mut self, properties: &Properties) -> Self {
         self.tls = properties.tls.clone().or(self.tls);
         self.login = properties.login.clone().or(self.login);
@@ -142,11 +143,11 @@ impl Builder {
         }
     }
 
-    /// Makes every read show all that was acknowledged to any client before it was sent. It costs a
-    /// round trip between the servers. Without it a server shows what it has applied, unless its
-    /// configuration says otherwise.
+    /// Makes every read reflect all writes that were acknowledged to any client before the read was
+    /// sent. This costs a round trip between the servers. Without it, a server returns the state
+    /// that it has applied locally, unless it is configured otherwise.
     ///
-    /// Only Quorate's servers can do that. With any other server the session ends with
+    /// Only Quorate servers support this. With any other server the session ends with
     /// [`Error::LinearizableReadsRefused`].
     pub fn linearizable_reads(mut self, wanted: bool) -> Self {
         self.linearizable_reads = wanted;
@@ -158,48 +159,52 @@ impl Builder {
         self.with(|config| config.resume = identity)
     }
 
-    /// How often a read is sent in all before lost connections make it fail. Default: 5. Writes are
-    /// never sent twice.
+    /// How many times a read is sent in total before it fails with a connection loss. Default: 5.
+    /// Writes are never sent twice.
     pub fn read_attempts(self, attempts: u32) -> Self {
         self.with(|config| config.read_attempts = attempts)
     }
 
-    /// How many calls may wait for their answers; further ones fail with [`Error::Overloaded`].
-    /// Default: 65,536. It bounds the memory that a long loss of the connection takes.
+    /// How many calls may be outstanding; further calls fail with [`Error::Overloaded`]. Default:
+    /// 65,536. This bounds memory use during a long disconnection.
     pub fn outstanding_max(self, requests: usize) -> Self {
         self.with(|config| config.outstanding_max = requests)
     }
 
-    /// How many events a watch holds for its consumer. Default: 1024. A consumer that is slower
-    /// gets [`EventKind::Lagged`](crate::EventKind::Lagged) in place of those beyond it.
+    /// How many events a watch buffers for its consumer. Default: 1024. A consumer that falls
+    /// further behind gets [`EventKind::Lagged`](crate::EventKind::Lagged) instead of the dropped
+    /// events.
     pub fn watch_buffer(mut self, events: usize) -> Self {
         self.watch_buffer = events.max(1);
         self
     }
 
-    /// The servers' `jute.maxbuffer` in bytes, for requests and for answers. Default: 1,048,575. If
-    /// it is larger than theirs, they close the connection at a request that is too large; if it is
-    /// smaller, a read with such an answer fails with [`Error::ReplyTooLarge`].
+    /// The maximum size of requests and responses, in bytes. Set it to the servers'
+    /// `jute.maxbuffer`. Default: 1,048,575. If it is larger than the servers' limit, they close
+    /// the connection on an oversized request. If it is smaller, a read with a larger response
+    /// fails with [`Error::ReplyTooLarge`].
     pub fn frame_size_max(mut self, bytes: usize) -> Self {
         self.reply_size_max_bytes = bytes;
         self.with(|config| config.frame_size_max_bytes = bytes)
     }
 
-    /// Takes the session for over when no server was heard for this long. Default: only a server
-    /// says so. Take at least the session time-out, or sessions are given up that still live.
+    /// Treats the session as expired if no server responds for this long. By default, the client
+    /// waits until a server reports the expiry. Use at least the session timeout, or the client
+    /// abandons sessions that are still alive.
     pub fn expire_unheard_after(self, limit: Duration) -> Self {
         self.with(|config| config.expire_unheard_after = Some(limit))
     }
 
-    /// Sets the seed for the order of the servers and the length of pauses. Default: from the
-    /// system. For tests; clients with the same seed all connect to the same server first.
+    /// Sets the seed for the order of the servers and the backoff jitter. Default: a random seed
+    /// from the operating system. Intended for tests: clients with the same seed all connect to the
+    /// same server first.
     pub fn seed(mut self, seed: u64) -> Self {
         self.seed = Some(seed);
         self
     }
 
-    /// Starts a client without waiting for its session: calls wait in its queue. To be called
-    /// within a tokio runtime.
+    /// Starts a client without waiting for its session; calls are queued until it is connected.
+    /// Must be called within a tokio runtime.
     ///
     /// # Errors
     /// [`Error::ConnectString`], [`Error::NoEntropy`]; [`Error::Tls`] or [`Error::Properties`] if a
@@ -281,7 +286,7 @@ impl std::fmt::Debug for Builder {
     }
 }
 
-/// Random bytes of the system.
+/// Random bytes from the operating system.
 pub(crate) fn random<const N: usize>() -> Result<[u8; N], Error> {
     let mut bytes = [0; N];
     getrandom::fill(&mut bytes).map_err(|error| Error::NoEntropy(error.to_string()))?;

@@ -1,4 +1,4 @@
-//! A request under way: a future of its answer.
+//! An outstanding request, as a future of its response.
 
 use crate::handle::{Command, WeakHandle};
 use crate::{Error, Watch};
@@ -8,16 +8,16 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use tokio::sync::oneshot;
 
-/// A request that is queued or on its way; its answer when awaited.
+/// A request that is queued or in flight. Await it to get the response.
 ///
-/// Dropping it cancels the interest in the answer. What was not sent then never is.
+/// Dropping it discards the response. If the request has not been sent yet, it never will be.
 ///
 /// # Panics
-/// If it is polled again after it gave its answer.
+/// If it is polled again after it has completed.
 #[must_use = "dropping a call cancels it"]
 pub struct Call<T> {
     answer: Answer,
-    /// The watch that the request sets; given out with the answer.
+    /// The watch that the request sets, which is returned with the response.
     watch: Option<Watch>,
     convert: fn(Reply, Option<Watch>) -> Option<T>,
 }

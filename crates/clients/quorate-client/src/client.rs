@@ -1,4 +1,4 @@
-//! The client: one session, any number of handles on it.
+//! The client: one session, with any number of handles to it.
 
 use crate::handle::{Command, Handle, Trouble};
 use crate::{
@@ -10,16 +10,17 @@ use std::time::Duration;
 use tokio::sync::watch;
 use wire::AddWatchMode;
 
-/// A handle on a session. Clones share it; the session is closed when the last is gone.
+/// A handle to a session. Clones share the session, which is closed when the last handle is
+/// dropped.
 ///
-/// Versions are `None` for any.
+/// Where a method takes a version, `None` matches any version.
 #[derive(Clone, Debug)]
 pub struct Client {
     handle: Handle,
 }
 
-/// A change of the members of the ensemble: either `joining` and `leaving`, or `members`. The texts
-/// are those of the configuration, separated by commas.
+/// A reconfiguration of the ensemble: either `joining` and `leaving`, or `members`. Each is a
+/// comma-separated list in the syntax of the configuration file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Reconfig {
     /// Members to add or to replace, each as `server.N=...`.
@@ -28,11 +29,11 @@ pub struct Reconfig {
     pub leaving: Option<String>,
     /// All members of the new configuration.
     pub members: Option<String>,
-    /// The version that the present configuration must have; `None` for any.
+    /// The expected version of the current configuration; `None` matches any version.
     pub from_version: Option<i64>,
 }
 
-/// Makes a converter of a reply of one kind.
+/// Makes a function that converts one kind of reply into a call's result.
 macro_rules! on {
     ($pattern:pat => $value:expr) => {
         |reply, _| if let $pattern = reply { Some($value) } else { None }
@@ -55,7 +56,7 @@ impl Client {
         &self.handle
     }
 
-    /// The settings for a client of these servers: `host[:port],...[/chroot]`.
+    /// A builder for a client of these servers: `host[:port],...[/chroot]`.
     pub fn builder(servers: &str) -> Builder {
         Builder::new(servers)
     }
@@ -68,19 +69,19 @@ impl Client {
         Client::builder(servers).connect().await
     }
 
-    /// A handle on the same session whose calls may take this long at most.
+    /// A handle to the same session whose calls have this timeout.
     #[must_use]
     pub fn with_timeout(&self, timeout: Duration) -> Client {
         Client { handle: Handle { request_timeout: Some(timeout), ..self.handle.clone() } }
     }
 
-    /// The present state of the session.
+    /// The current state of the session.
     #[must_use]
     pub fn status(&self) -> Status {
         *self.handle.shared.status.borrow()
     }
 
-    /// The state of the session, now and whenever it changes.
+    /// Subscribes to the state of the session: its current value and all changes.
     #[must_use]
     pub fn subscribe(&self) -> watch::Receiver<Status> {
         self.handle.shared.status.clone()
@@ -90,8 +91,9 @@ impl Client {
         self.handle.shared.final_error()
     }
 
-    /// Waits until it is known that no server can be connected to, and says why: TLS refuses each of
-    /// them, or they refuse this client. The client goes on trying all the same.
+    /// Waits until the connection to every server has failed because of TLS or SASL, and returns
+    /// the cause. The client keeps retrying regardless. If the session ends first, returns the
+    /// reason for that.
     pub async fn trouble(&self) -> Error {
         let mut trouble = self.handle.shared.trouble.clone();
         let is_everywhere = |trouble: &Option<Trouble>| {
@@ -100,12 +102,12 @@ impl Client {
         let found = trouble.wait_for(is_everywhere).await;
         match found.ok().and_then(|found| found.clone()) {
             Some(trouble) => trouble.error,
-            // The session is over.
+            // The session has ended.
             None => self.handle.shared.final_error(),
         }
     }
 
-    /// What to say when there was no session in time.
+    /// The error to return if no session was established in time.
     pub(crate) fn unreachable(&self) -> Error {
         let trouble = self.handle.shared.trouble.borrow().clone();
         trouble.map_or(Error::Unreachable, |trouble| trouble.error)
@@ -117,20 +119,20 @@ impl Client {
         self.status().identity
     }
 
-    /// Ends the session after all earlier calls, and waits until the server has deleted its
-    /// ephemeral nodes. Without a connection the session ends by its time-out. Calls on other
-    /// handles fail from now on.
+    /// Closes the session after all earlier calls, and waits until the server has deleted its
+    /// ephemeral znodes. If the client is disconnected, the session instead expires by its timeout.
+    /// Calls on other handles fail from now on.
     pub async fn close(self) {
         let mut status = self.subscribe();
-        // A task that has ended has closed already.
+        // If the task has ended, the session is already closed.
         let _ = self.handle.commands.send(Command::Close);
         let _ = status.wait_for(|status| status.state.is_final()).await;
     }
 
-    /// Waits until the session has a server, or is over.
+    /// Waits until the session is connected or has ended.
     ///
     /// # Errors
-    /// Why the session is over.
+    /// The reason why the session has ended.
     pub async fn connected(&self) -> Result<(), Error> {
         let mut status = self.subscribe();
         let settled = status.wait_for(|s| s.is_connected() || s.state.is_final()).await;
@@ -144,15 +146,15 @@ impl Client {
 
 /// Writes.
 impl Client {
-    /// Creates a node. Await it, or set its mode and access list first.
+    /// Creates a znode. Await the result, optionally after setting the mode and ACL.
     pub fn create(&self, path: &str, data: impl Into<Bytes>) -> Create<'_> {
         Create::new(&self.handle, path, data.into())
     }
 
-    /// Creates a node without data and those above it, if they are not there.
+    /// Creates an empty znode and its ancestors, unless they exist.
     ///
     /// # Errors
-    /// Those of [`Client::create`], except that nodes may exist.
+    /// The errors of [`Client::create`], except that an existing znode is not an error.
     pub async fn create_all(&self, path: &str) -> Result<(), Error> {
         let ends = path.match_indices('/').map(|(at, _)| at).chain([path.len()]);
         for end in ends.filter(|end| *end > 0) {
@@ -164,35 +166,35 @@ impl Client {
         Ok(())
     }
 
-    /// Deletes a node, which must have no children.
+    /// Deletes a znode, which must have no children.
     pub fn delete(&self, path: &str, version: Option<i32>) -> Call<()> {
         let version = version.unwrap_or(ANY_VERSION);
         let op = Op::Delete { path: path.to_owned(), version };
         self.handle.submit(Request::Write(op), None, on!(Reply::Done => ()))
     }
 
-    /// Replaces a node's data.
+    /// Replaces a znode's data.
     pub fn set(&self, path: &str, data: impl Into<Bytes>, version: Option<i32>) -> Call<Stat> {
         let version = version.unwrap_or(ANY_VERSION);
         let op = Op::SetData { path: path.to_owned(), data: Some(data.into()), version };
         self.handle.submit(Request::Write(op), None, on!(Reply::Stat(stat) => stat))
     }
 
-    /// Does all operations of a transaction or none, and returns a result for each.
+    /// Applies all operations of a transaction atomically, and returns a result for each.
     pub fn multi(&self, transaction: Transaction) -> Call<Vec<OpResult>> {
         let request = Request::Multi(transaction.ops);
         self.handle.submit(request, None, on!(Reply::Multi(results) => results))
     }
 
-    /// Replaces a node's access list. The version is that of the list ([`Stat::aversion`]), not of
-    /// the data.
+    /// Replaces a znode's ACL. `version` is the ACL version ([`Stat::aversion`]), not the data
+    /// version.
     pub fn set_acl(&self, path: &str, acl: Vec<Acl>, version: Option<i32>) -> Call<Stat> {
         let version = version.unwrap_or(ANY_VERSION);
         let request = Request::SetAcl { path: path.to_owned(), acl, version };
         self.handle.submit(request, None, on!(Reply::Stat(stat) => stat))
     }
 
-    /// Changes the members of the ensemble, and returns the new configuration.
+    /// Reconfigures the ensemble, and returns the new configuration.
     pub fn reconfig(&self, change: Reconfig) -> Call<(Bytes, Stat)> {
         let Reconfig { joining, leaving, members, from_version } = change;
         let config_id = from_version.unwrap_or(-1);
@@ -204,20 +206,20 @@ impl Client {
 
 /// Reads.
 impl Client {
-    /// Reads a node's data and stat. Null data is returned as empty data.
+    /// Reads a znode's data and stat. Null data is returned as empty data.
     pub fn get(&self, path: &str) -> Call<(Bytes, Stat)> {
         let request = Request::GetData { path: path.to_owned(), watch: None };
         let convert = on!(Reply::Data(data, stat) => (data.unwrap_or_default(), stat));
         self.handle.submit(request, None, convert)
     }
 
-    /// As [`Client::get`], but null data is `None`, which only few clients write.
+    /// Like [`Client::get`], but returns null data as `None`. Few clients write null data.
     pub fn get_or_null(&self, path: &str) -> Call<(Option<Bytes>, Stat)> {
         let request = Request::GetData { path: path.to_owned(), watch: None };
         self.handle.submit(request, None, on!(Reply::Data(data, stat) => (data, stat)))
     }
 
-    /// As [`Client::get`], with a watch for the next change.
+    /// Like [`Client::get`], with a watch for the next change.
     pub fn get_watched(&self, path: &str) -> Call<(Bytes, Stat, Watch)> {
         self.handle.submit_watched(
             path,
@@ -227,13 +229,14 @@ impl Client {
         )
     }
 
-    /// The stat of a node; `None` if there is none.
+    /// The stat of a znode; `None` if it does not exist.
     pub fn exists(&self, path: &str) -> Call<Option<Stat>> {
         let request = Request::Exists { path: path.to_owned(), watch: None };
         self.handle.submit(request, None, on!(Reply::Exists(stat) => stat))
     }
 
-    /// As [`Client::exists`], with a watch for the next change, also if there is no node yet.
+    /// Like [`Client::exists`], with a watch for the next change, even if the znode does not exist
+    /// yet.
     pub fn exists_watched(&self, path: &str) -> Call<(Option<Stat>, Watch)> {
         self.handle.submit_watched(
             path,
@@ -243,13 +246,13 @@ impl Client {
         )
     }
 
-    /// The names of a node's children, in no order.
+    /// The names of a znode's children, unordered.
     pub fn children(&self, path: &str) -> Call<Vec<String>> {
         let request = Request::Children { path: path.to_owned(), watch: None };
         self.handle.submit(request, None, on!(Reply::Children(names) => names.to_vec()))
     }
 
-    /// As [`Client::children`], with a watch for the next child that is created or deleted.
+    /// Like [`Client::children`], with a watch for the next child that is created or deleted.
     pub fn children_watched(&self, path: &str) -> Call<(Vec<String>, Watch)> {
         self.handle.submit_watched(
             path,
@@ -259,14 +262,14 @@ impl Client {
         )
     }
 
-    /// The names of a node's children, in no order, and the node's stat.
+    /// The names of a znode's children, unordered, and the znode's stat.
     pub fn children_with_stat(&self, path: &str) -> Call<(Vec<String>, Stat)> {
         let request = Request::ChildrenWithStat { path: path.to_owned(), watch: None };
         let convert = on!(Reply::ChildrenWithStat(names, stat) => (names, stat));
         self.handle.submit(request, None, convert)
     }
 
-    /// As [`Client::children_with_stat`], with a watch for the next child that is created or
+    /// Like [`Client::children_with_stat`], with a watch for the next child that is created or
     /// deleted.
     pub fn children_with_stat_watched(&self, path: &str) -> Call<(Vec<String>, Stat, Watch)> {
         self.handle.submit_watched(
@@ -277,7 +280,7 @@ impl Client {
         )
     }
 
-    /// Several reads in one round trip. Each has an outcome of its own.
+    /// Performs several reads in one round trip. Each read succeeds or fails independently.
     pub fn multi_read(&self, reads: Vec<ReadOp>) -> Call<Vec<Result<ReadResult, Error>>> {
         self.handle.submit(
             Request::MultiRead(reads),
@@ -288,39 +291,39 @@ impl Client {
         )
     }
 
-    /// Reads a node's access list and stat.
+    /// Reads a znode's ACL and stat.
     pub fn acl(&self, path: &str) -> Call<(Vec<Acl>, Stat)> {
         let request = Request::GetAcl { path: path.to_owned() };
         self.handle.submit(request, None, on!(Reply::Acl(acl, stat) => (acl, stat)))
     }
 
-    /// Waits until this server has applied all that the leader had committed. Reads behind it see
-    /// that.
+    /// Waits until the connected server has applied everything that the leader had committed. Later
+    /// reads reflect those writes.
     pub fn sync(&self, path: &str) -> Call<()> {
         let request = Request::Sync { path: path.to_owned() };
         self.handle.submit(request, None, on!(Reply::Path(_) => ()))
     }
 
-    /// The paths of this session's ephemeral nodes that begin with `prefix`; `/` for all.
+    /// The paths of this session's ephemeral znodes that start with `prefix`; `/` for all.
     pub fn ephemerals(&self, prefix: &str) -> Call<Vec<String>> {
         let request = Request::Ephemerals { prefix: prefix.to_owned() };
         self.handle.submit(request, None, on!(Reply::Paths(paths) => paths))
     }
 
-    /// How many nodes there are below a node, at every depth.
+    /// The number of descendants of a znode.
     pub fn descendant_count(&self, path: &str) -> Call<u64> {
         let request = Request::DescendantCount { path: path.to_owned() };
         let convert = on!(Reply::Count(count) => u64::try_from(count).unwrap_or(0));
         self.handle.submit(request, None, convert)
     }
 
-    /// Reads the configuration of the ensemble and its stat, whatever the chroot is.
+    /// Reads the ensemble's configuration and its stat, regardless of the chroot.
     pub fn config(&self) -> Call<(Bytes, Stat)> {
         let convert = on!(Reply::Data(data, stat) => (data.unwrap_or_default(), stat));
         self.handle.submit(Request::GetConfig { watch: None }, None, convert)
     }
 
-    /// As [`Client::config`], with a watch for the next change.
+    /// Like [`Client::config`], with a watch for the next change.
     pub fn config_watched(&self) -> Call<(Bytes, Stat, Watch)> {
         self.handle.submit_watched(
             CONFIG_PATH,
@@ -331,14 +334,16 @@ impl Client {
     }
 }
 
-/// Watches that stay, and identities.
+/// Persistent watches and authentication.
 impl Client {
-    /// Watches a node, whether it is there or not: its creation, deletion, data and children.
+    /// Sets a persistent watch on a znode, which need not exist. It reports the znode's creation
+    /// and deletion, and changes to its data and children.
     pub fn watch(&self, path: &str) -> Call<Watch> {
         self.add_watch(path, AddWatchMode::Persistent)
     }
 
-    /// Watches a node and all below it: creations, deletions and data.
+    /// Sets a persistent watch on a znode and its descendants. It reports creations, deletions and
+    /// data changes.
     pub fn watch_recursive(&self, path: &str) -> Call<Watch> {
         self.add_watch(path, AddWatchMode::PersistentRecursive)
     }
@@ -358,21 +363,21 @@ impl Client {
         self.handle.submit(request, None, on!(Reply::Done => ()))
     }
 
-    /// Adds an identity to this connection and to all that follow it.
+    /// Adds credentials to this connection and to all later connections of the session.
     ///
-    /// A refusal ends the session with [`Error::AuthFailed`].
+    /// If the server rejects them, the session ends with [`Error::AuthFailed`].
     pub fn add_auth(&self, scheme: &str, credentials: impl Into<Bytes>) -> Call<()> {
         let (scheme, credentials) = (scheme.to_owned(), credentials.into());
         self.handle.submit(Request::Auth { scheme, credentials }, None, on!(Reply::Done => ()))
     }
 
-    /// Adds an identity without waiting for the server's answer.
+    /// Adds credentials without waiting for the server's response.
     pub(crate) fn offer_auth(&self, scheme: String, credentials: Bytes) {
-        // Cancelling takes back the interest in the answer, not the credentials.
+        // Cancelling discards the response, but the credentials are still sent.
         drop(self.add_auth(&scheme, credentials));
     }
 
-    /// The identities that the server knows this connection by. The ids are names of users.
+    /// The identities that this connection has authenticated as. The ids are user names.
     pub fn who_am_i(&self) -> Call<Vec<Id>> {
         self.handle.submit(Request::WhoAmI, None, on!(Reply::Identities(ids) => ids))
     }

@@ -1,11 +1,11 @@
-//! The time by which a client measures its session.
+//! The clock with which a client measures its session.
 
 use base::Time;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// The time now. It goes on while the machine sleeps, for servers go on, too: they may have ended
-/// the session by the time that it wakes.
+/// The current time, including time during which the machine was suspended. The servers keep
+/// running meanwhile, and may have expired the session by the time the machine resumes.
 #[cfg(target_os = "linux")]
 pub(crate) fn now() -> Time {
     let now = rustix::time::clock_gettime(rustix::time::ClockId::Boottime);
@@ -13,19 +13,21 @@ pub(crate) fn now() -> Time {
     Time::ZERO + Duration::new(seconds, u32::try_from(now.tv_nsec).unwrap_or_default())
 }
 
-/// The time now. Other systems than Linux may leave out the time in which the machine sleeps.
+/// The current time. On systems other than Linux it may exclude time during which the machine was
+/// suspended.
 #[cfg(not(target_os = "linux"))]
 pub(crate) fn now() -> Time {
     static START: std::sync::LazyLock<Instant> = std::sync::LazyLock::new(Instant::now);
     Time::ZERO + START.elapsed()
 }
 
-/// The same moment by the session's clock.
+/// Converts a timer instant to the session's clock.
 pub(crate) fn time(at: Instant) -> Time {
     now() + at.saturating_duration_since(Instant::now())
 }
 
-/// The same moment by the clock of timers, which stands still while the machine sleeps.
+/// Converts a time on the session's clock to the timer clock, which stops while the machine is
+/// suspended.
 pub(crate) fn instant(at: Time) -> Instant {
     Instant::now() + at.since(now())
 }

@@ -1,4 +1,4 @@
-//! Creating a node: what is usual by default, the rest by name.
+//! The builder for create requests.
 
 use crate::call::Call;
 use crate::handle::Handle;
@@ -6,17 +6,17 @@ use crate::{Acl, Error, Mode, Stat};
 use bytes::Bytes;
 use client_core::{Op, Reply, Request};
 
-/// A node that was created.
+/// A znode that was created.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Created {
-    /// The path, with the number that the server has appended if the mode asks for one.
+    /// The path, including the sequence number if the mode is sequential.
     pub path: String,
-    /// The node's stat.
+    /// The znode's stat.
     pub stat: Stat,
 }
 
-/// A node that is about to be created: persistent and open to everyone, unless its methods say
-/// something else.
+/// A create request that has not been sent yet. By default the znode is persistent, and its ACL is
+/// open to all clients.
 #[must_use = "nothing is created before it is awaited or sent"]
 #[derive(Debug)]
 pub struct Create<'a> {
@@ -33,25 +33,25 @@ impl<'a> Create<'a> {
         Create { handle, path, data: Some(data), mode, acl }
     }
 
-    /// Stores null in place of data. Reads by other clients can tell it from empty data.
+    /// Stores null instead of data. Other clients can distinguish null from empty data.
     pub fn null_data(mut self) -> Self {
         self.data = None;
         self
     }
 
-    /// How long the node lives, and whether its name gets a number.
+    /// Sets the lifetime of the znode, and whether its name gets a sequence number.
     pub fn mode(mut self, mode: Mode) -> Self {
         self.mode = mode;
         self
     }
 
-    /// The access list, which must not be empty.
+    /// Sets the ACL, which must not be empty.
     pub fn acl(mut self, acl: Vec<Acl>) -> Self {
         self.acl = acl;
         self
     }
 
-    /// Queues the request now. The answer comes when the call is awaited.
+    /// Queues the request now. Await the call to get the response.
     pub fn send(self) -> Call<Created> {
         let Create { handle, path, data, mode, acl } = self;
         let op = Op::Create { path, data, acl, mode };

@@ -1,7 +1,7 @@
 //! The task that owns the session and its socket.
 //!
-//! It gives the session one input after another, and performs its outputs. What callers have queued
-//! meanwhile is taken together and leaves in one write. There are no locks.
+//! It passes inputs to the session one at a time, and executes the outputs. Requests that callers
+//! have queued meanwhile are batched into one write. It uses no locks.
 
 use crate::Error;
 use crate::clock;
@@ -28,16 +28,16 @@ use std::time::Duration;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 
-/// How many commands are taken out of the queue at a time.
+/// The maximum number of commands that are taken from the queue at once.
 const BATCH_MAX: usize = 1024;
-/// Bytes waiting to be written above which no commands are taken: the queue of callers is the
-/// bound that they see.
+/// While more bytes than this wait to be written, the task takes no commands. Callers see this
+/// backpressure as the limit of the command queue.
 const OUTGOING_MAX_BYTES: usize = 4 * 1024 * 1024;
 
-/// The longest time without a look at the clock while recipes run.
+/// The maximum interval between clock checks while recipes are running.
 const NAP_MAX: Duration = Duration::from_secs(1);
 
-/// A new connection, and the login that it begins with.
+/// A new connection, and the SASL exchange that it starts with.
 type Opened = (Stream, Option<(String, Box<dyn Initiator>)>);
 type Boxed<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 
@@ -47,40 +47,40 @@ pub(crate) struct Driver {
     frame_size_max: usize,
     status: watch::Sender<Status>,
     shared: Arc<Shared>,
-    /// For each request that is not completed: where its caller waits for the answer.
+    /// The response channel of each outstanding request.
     replies: HashMap<Ctx, oneshot::Sender<Result<Reply, client_core::Error>>>,
-    /// For each watcher: the stream that gets its events.
+    /// The event stream of each watcher.
     watchers: HashMap<WatcherId, Notifier>,
-    /// For each recipe: who gets its news.
+    /// The listener for each recipe's updates.
     listeners: HashMap<RecipeId, Listener>,
-    /// The connection that is being made.
+    /// The connection attempt in progress.
     dial: Option<(LinkId, Boxed<io::Result<Opened>>)>,
     /// The connection in use.
     link: Option<Link>,
-    /// The question to another server whether it serves writes.
+    /// The probe in progress, which checks whether another server accepts writes.
     probe: Option<Boxed<Probed>>,
-    /// The addresses that were connected to, so that another one is tried first next time.
+    /// The addresses that were already used, so that the next attempt prefers a different one.
     used: Used,
     tls: Tls,
-    /// What proves the user to servers; `None` without a login.
+    /// The SASL credentials; `None` if the client does not use SASL.
     credentials: Option<Arc<dyn Credentials>>,
     /// The server of the last dial.
     host: Option<Host>,
-    /// The servers that TLS or a login kept this client from since it last had a session, each with
+    /// The servers on which TLS or SASL has failed since the client was last connected, each with
     /// the cause.
     refusals: BTreeMap<String, String>,
-    /// How many servers there are.
+    /// The number of servers.
     hosts: usize,
-    /// Tells callers what TLS or the login keeps this client from.
+    /// Publishes TLS and SASL failures to callers.
     trouble: watch::Sender<Option<Trouble>>,
-    /// Kept empty between inputs, so that its memory is used again.
+    /// Empty between inputs; kept to reuse the allocation.
     out: Vec<Output>,
     news: Vec<(RecipeId, News)>,
 }
 
-/// What the task was waiting for, and came first.
+/// The event that woke the task.
 enum Happened {
-    /// So many commands of callers were taken; 0 if every handle is gone.
+    /// This many commands were taken from the queue; 0 if all handles were dropped.
     Commands(usize),
     Dialed(io::Result<Opened>),
     Read(io::Result<()>),
@@ -122,13 +122,13 @@ impl Driver {
         }
     }
 
-    /// Serves the session until it is over.
+    /// Drives the session until it ends.
     pub(crate) async fn run(mut self, mut queue: mpsc::UnboundedReceiver<Command>) {
         let mut batch = Vec::new();
         let mut is_closing = false;
         while !self.session.session().state().is_final() {
             match self.wait(&mut queue, &mut batch, is_closing).await {
-                // Every handle is gone.
+                // All handles were dropped.
                 Happened::Commands(0) => {
                     is_closing = true;
                     self.give(Input::CloseRequested);
@@ -143,7 +143,7 @@ impl Driver {
             }
             self.send();
         }
-        // The session answers what was queued meanwhile: it is over.
+        // The session has ended, and fails the commands that are still queued.
         queue.close();
         while let Ok(command) = queue.try_recv() {
             self.obey(command);
@@ -158,8 +158,8 @@ impl Driver {
     ) -> Happened {
         let mut deadline = self.session.deadline().map(clock::instant);
         if !self.session.is_idle() {
-            // The clock of timers stands still while the machine sleeps. What is held must be known
-            // to be lost soon after that.
+            // Timers stop while the machine is suspended. A lost lock must be detected soon after
+            // it resumes.
             deadline = deadline.into_iter().chain([Instant::now() + NAP_MAX]).min();
         }
         let Driver { dial, link, probe, .. } = self;
@@ -205,7 +205,7 @@ impl Driver {
         }
     }
 
-    /// Gives the session one input, and performs all its outputs before the next one.
+    /// Passes one input to the session, and executes all resulting outputs.
     fn give(&mut self, input: Input) {
         self.take_turn(|session, now, out, news| session.handle(now, input, out, news));
     }
@@ -225,7 +225,7 @@ impl Driver {
             if let Some(listener) = self.listeners.get_mut(&id) {
                 (listener.0)(news);
             }
-            // Whoever waits for more learns by this that there is none.
+            // Dropping the listener signals that no more updates follow.
             if !self.session.is_running(id) {
                 self.listeners.remove(&id);
             }
@@ -267,7 +267,7 @@ impl Driver {
             }
             Output::State(state) => {
                 if let Some(error) = self.session.session().ending() {
-                    // Before the status says that there is an end, so that all who see it know why.
+                    // Set before the final status, so that all readers of that find the cause.
                     let _ = self.shared.ending.set(error.clone().into());
                 }
                 if matches!(state, State::Connected | State::ReadOnly) {
@@ -307,7 +307,7 @@ impl Driver {
             Command::Stop(id) => {
                 self.take_turn(|session, now, out, news| session.stop(now, id, out, news));
                 if !self.session.is_running(id) {
-                    self.listeners.remove(&id); // it had ended before
+                    self.listeners.remove(&id); // it had already ended
                 }
             }
             Command::Close => self.give(Input::CloseRequested),
@@ -332,8 +332,7 @@ impl Driver {
         }
     }
 
-    /// If it was TLS or a login that kept the connection from being used, its cause is what callers
-    /// want to know.
+    /// Records the cause if TLS or SASL made the connection fail, so that callers can see it.
     fn note_refusal(&mut self, error: &io::Error) {
         let Some(host) = &self.host else { return };
         let by_tls = || refusal(error).map(|cause| Error::Tls(format!("{host}: {cause}")));
@@ -346,7 +345,7 @@ impl Driver {
     fn probed(&mut self, probed: Probed) {
         self.probe = None;
         let Probed { host, read_write, address } = probed;
-        // A server that takes writes is connected to next. Any other one is tried last from now on.
+        // A read-write server is dialed next. Any other address is tried last from now on.
         if let Some(address) = address.filter(|_| !read_write) {
             self.used.note(address);
         }
@@ -379,7 +378,7 @@ impl Driver {
         }
     }
 
-    /// Writes as much as the socket takes now. The rest is written when it takes more.
+    /// Writes as much as the socket accepts now. The rest is written when it becomes writable.
     fn send(&mut self) {
         if let Some(link) = &mut self.link
             && link.outgoing.write_now().is_err()

@@ -1,52 +1,54 @@
-//! Why a call failed, by what its caller can do.
+//! The errors of calls, classified by what the caller can do about them.
 
 use client_core::{ConnectStringError, Loss};
 use wire::ErrorCode;
 
-/// Why a call failed. The methods say what its caller can do.
+/// Why a call failed. The methods classify the error by what the caller can do about it.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// The node, or for a create its parent, does not exist.
+    /// The znode does not exist or, for a create, its parent does not.
     #[error("the node does not exist")]
     NoNode,
-    /// The node exists already.
+    /// The znode already exists.
     #[error("the node exists already")]
     NodeExists,
-    /// The node has another version: somebody has changed it since it was read.
+    /// The znode's version does not match: it has changed since it was read.
     #[error("the version is another")]
     BadVersion,
-    /// The node has children.
+    /// The znode has children.
     #[error("the node has children")]
     NotEmpty,
-    /// The access list does not allow it.
+    /// The ACL does not permit the operation.
     #[error("the access list does not allow it")]
     NoAuth,
-    /// The server refused it for another reason; nothing was done.
+    /// The server rejected the request for another reason; it had no effect.
     #[error("refused by the server: {0:?}")]
     Refused(ErrorCode),
-    /// The server refused it with a number that has no name here; nothing was done.
+    /// The server rejected the request with an error code that this client does not know; it had no
+    /// effect.
     #[error("refused by the server with the unknown code {0}")]
     RefusedWith(i32),
-    /// One operation of a transaction was refused, so none was done.
+    /// One operation of a transaction was rejected, so none was applied.
     #[error("operation {index} of the transaction: {error}")]
     Transaction {
         /// The position of the operation in the transaction, from 0.
         index: usize,
-        /// Why it was refused.
+        /// Why it was rejected.
         error: Box<Error>,
     },
-    /// The connection was lost while a write was on its way: it may have been done, or not. Read
-    /// before writing again.
+    /// The connection was lost while a write was in flight. The write may or may not have been
+    /// applied, so read the znode before retrying.
     #[error("connection lost: the write may or may not have been done")]
     OutcomeUnknown,
-    /// The connection was lost too often to answer a read.
+    /// A read failed because the connection was lost on every attempt.
     #[error("connection lost before the answer came")]
     ConnectionLost,
-    /// The request's time is over.
+    /// The request timed out.
     #[error("timed out")]
     TimedOut {
-        /// Whether it is a write that was sent: it may have been done, or not.
+        /// Whether the request is a write that was already sent, and so may or may not have been
+        /// applied.
         outcome_unknown: bool,
     },
     /// No server could be reached in time.
@@ -55,30 +57,30 @@ pub enum Error {
     /// Too many requests or watches are outstanding; nothing was sent.
     #[error("too many requests or watches are outstanding")]
     Overloaded,
-    /// The session is over, and its ephemeral nodes with it. Connect again.
+    /// The session has expired, and its ephemeral znodes are deleted. Create a new client.
     #[error("the session expired")]
     SessionExpired,
-    /// Credentials were refused; the session is of no more use.
+    /// The server rejected the credentials. The session can no longer be used.
     #[error("authentication failed")]
     AuthFailed,
-    /// The login of [`Builder::login`](crate::Builder::login) has failed; the session is of no more
-    /// use.
+    /// The SASL authentication configured with [`Builder::login`](crate::Builder::login) failed.
+    /// The session can no longer be used.
     #[error("the login of {user:?} was refused: {why}")]
     LoginRefused {
         /// The name of the user.
         user: String,
-        /// The reason, and what to do if that is known.
+        /// The reason, and the remedy if one is known.
         why: String,
     },
-    /// TLS cannot be set up, or no server can be connected to by it. The text names the file or the
+    /// TLS cannot be set up, or no server accepts the TLS connection. The message names the file or
     /// server, and the cause.
     #[error("TLS: {0}")]
     Tls(String),
-    /// A file of client properties cannot be used.
+    /// A client properties file cannot be used.
     #[error("{0}")]
     Properties(String),
-    /// The server has no linearizable reads, as no server but Quorate's has; the session is of no
-    /// more use. See [`crate::Builder::linearizable_reads`].
+    /// The server does not support linearizable reads; only Quorate servers do. The session can no
+    /// longer be used. See [`crate::Builder::linearizable_reads`].
     #[error("the server has no linearizable reads: only Quorate's have")]
     LinearizableReadsRefused,
     /// The client was closed.
@@ -90,7 +92,7 @@ pub enum Error {
     /// Another argument is not valid; nothing was sent.
     #[error("invalid argument: {0}")]
     InvalidArgument(&'static str),
-    /// The request is larger than servers take; nothing was sent.
+    /// The request exceeds the size limit; nothing was sent.
     #[error("a request of {size} bytes is too large: the limit is {limit}")]
     TooLarge {
         /// The request's size in bytes.
@@ -98,44 +100,46 @@ pub enum Error {
         /// The limit in bytes.
         limit: usize,
     },
-    /// The answer to a read is larger than [`Builder::frame_size_max`](crate::Builder::frame_size_max).
+    /// The response to a read is larger than
+    /// [`Builder::frame_size_max`](crate::Builder::frame_size_max).
     #[error("an answer of {size} bytes is too large: the client's jute.maxbuffer is {limit}")]
     ReplyTooLarge {
-        /// The answer's size in bytes.
+        /// The response's size in bytes.
         size: usize,
         /// The limit in bytes.
         limit: usize,
     },
-    /// The server's answer cannot be read. A write was done.
+    /// The server's response cannot be decoded. If the request was a write, it was applied.
     #[error("the server's answer cannot be read")]
     BadReply,
-    /// No server was heard for so long that the session may be over, and others may hold the lock.
+    /// No server has responded for so long that the session may have expired, and another client
+    /// may hold the lock.
     #[error("no server was heard in time: the lock may belong to somebody else by now")]
     LockDoubtful,
-    /// Somebody has deleted the node that stands for this one in the lock's line.
+    /// This client's znode in the lock queue was deleted, for example by an operator.
     #[error("somebody has deleted the node that stood for this one at the lock")]
     LockDeleted,
-    /// The numbers for new nodes have run out in the lock's folder.
+    /// The sequence counter of the lock's parent znode has overflowed.
     #[error("the lock's folder has no more numbers: delete it while nobody uses the lock")]
     LockExhausted,
-    /// A node has data that does not fit what it is used for. The text says what is wrong.
+    /// A znode has data that the recipe cannot use. The message says what is wrong.
     #[error("{path}: {why}")]
     Unfit {
-        /// The path of the node.
+        /// The path of the znode.
         path: String,
         /// What is wrong with it.
         why: String,
     },
-    /// The text with the servers cannot be read.
+    /// The connect string is not valid.
     #[error("{0}")]
     ConnectString(#[from] ConnectStringError),
-    /// The system gave no random numbers.
+    /// The operating system provided no random numbers.
     #[error("no random numbers: {0}")]
     NoEntropy(String),
 }
 
 impl Error {
-    /// Whether nothing was done, and the same call may succeed later.
+    /// Whether the call had no effect, and may succeed if it is retried later.
     #[must_use]
     pub fn is_retryable(&self) -> bool {
         match self {
@@ -179,7 +183,7 @@ impl Error {
         }
     }
 
-    /// Whether a write may have been done, or not.
+    /// Whether the call was a write that may or may not have been applied.
     ///
     /// ```
     /// use quorate_client::Error;
@@ -191,7 +195,7 @@ impl Error {
         matches!(self, Error::OutcomeUnknown | Error::TimedOut { outcome_unknown: true })
     }
 
-    /// Whether every later call of this client will fail as well. Then a new client is needed.
+    /// Whether all later calls of this client will fail as well, so that a new client is needed.
     #[must_use]
     pub fn is_final(&self) -> bool {
         matches!(
@@ -221,10 +225,10 @@ impl Error {
     }
 }
 
-/// `None` in place of [`Error::NoNode`], for those to whom a missing node is an answer.
+/// Converts [`Error::NoNode`] to `None`, for callers that expect that the znode may be missing.
 ///
 /// # Errors
-/// All others.
+/// All other errors.
 pub fn if_there<T>(answer: Result<T, Error>) -> Result<Option<T>, Error> {
     match answer {
         Ok(found) => Ok(Some(found)),

@@ -1,4 +1,4 @@
-//! The way from callers to the task that owns the session: one queue, in the order of the calls.
+//! The channel from callers to the task that owns the session: one queue, in call order.
 
 use crate::call::Call;
 use crate::recipe::Listener;
@@ -12,7 +12,7 @@ use std::time::Duration;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 
-/// The messages of callers to the task that owns the session.
+/// The messages from callers to the task that owns the session.
 #[derive(Debug)]
 pub(crate) enum Command {
     /// Make a request.
@@ -29,39 +29,39 @@ pub(crate) enum Command {
     Cancel(Ctx),
     /// The stream of the watcher was dropped.
     Unwatch(WatcherId),
-    /// Begin a recipe.
+    /// Start a recipe.
     Begin { id: RecipeId, recipe: Box<dyn Recipe>, listener: Listener },
-    /// The caller wants the recipe to tidy up and end.
+    /// Ask the recipe to clean up and end.
     Stop(RecipeId),
     /// End the session.
     Close,
 }
 
-/// A connection that TLS refused, or for which there was no login.
+/// A connection attempt that failed because of TLS or SASL.
 #[derive(Clone, Debug)]
 pub(crate) struct Trouble {
     pub(crate) error: Error,
-    /// Whether it is so with all servers by now.
+    /// Whether all servers have failed in this way by now.
     pub(crate) is_everywhere: bool,
 }
 
 /// The state that all handles of a client share.
 #[derive(Debug)]
 pub(crate) struct Shared {
-    /// The next number of a request or a watcher.
+    /// The next request or watcher id.
     next: AtomicU64,
     next_recipe: AtomicU32,
-    /// Until when the session is certain to live, in nanoseconds. Kept up to date while there are
-    /// recipes.
+    /// The time until which the session is certainly alive, in nanoseconds. Updated only while
+    /// recipes are running.
     certain_until: AtomicU64,
     /// How many requests the task has not taken out of the queue yet.
     pub(crate) queued: AtomicUsize,
     pub(crate) queue_max: usize,
     pub(crate) watch_buffer: usize,
     pub(crate) status: watch::Receiver<Status>,
-    /// Why TLS or the login keeps this client from servers, while it has none.
+    /// The last TLS or SASL failure, while the client is disconnected.
     pub(crate) trouble: watch::Receiver<Option<Trouble>>,
-    /// Why the session is over, once it is.
+    /// Why the session has ended, once it has.
     pub(crate) ending: OnceLock<Error>,
 }
 
@@ -103,7 +103,7 @@ impl Shared {
     }
 }
 
-/// A way to the task. The session lives as long as one of them exists.
+/// A handle to the task. The session lives as long as any handle exists.
 #[derive(Clone, Debug)]
 pub(crate) struct Handle {
     pub(crate) commands: mpsc::UnboundedSender<Command>,
@@ -112,7 +112,7 @@ pub(crate) struct Handle {
 }
 
 impl Handle {
-    /// Queues a request. `convert` turns the server's answer into that of the call.
+    /// Queues a request. `convert` turns the server's reply into the call's result.
     pub(crate) fn submit<T>(
         &self,
         request: Request,
@@ -140,7 +140,7 @@ impl Handle {
         Call::waiting(ctx, answer, self.downgrade(), watch, convert)
     }
 
-    /// Queues a request that sets a watch. `make` gets the number of the watcher.
+    /// Queues a request that sets a watch. `make` receives the watcher's id.
     pub(crate) fn submit_watched<T>(
         &self,
         path: &str,
@@ -153,7 +153,7 @@ impl Handle {
         self.submit(make(id), Some(pair), convert)
     }
 
-    /// Begins a recipe, whose news the listener gets.
+    /// Starts a recipe, whose updates go to the listener.
     pub(crate) fn begin(
         &self,
         recipe: Box<dyn Recipe>,
@@ -175,7 +175,7 @@ impl Handle {
     }
 }
 
-/// A way to the task that does not keep the session alive.
+/// A handle to the task that does not keep the session alive.
 #[derive(Clone, Debug)]
 pub(crate) struct WeakHandle {
     commands: mpsc::WeakUnboundedSender<Command>,

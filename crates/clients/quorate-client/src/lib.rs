@@ -15,21 +15,25 @@
 //! # }
 //! ```
 //!
-//! # What it promises
+//! # Guarantees
 //! - **Calls are eager.** A method queues its request and returns a [`Call`], a future of the
-//!   answer. Requests of one client are sent in the order of the calls, without waiting for
-//!   answers, and answered in that order: two calls before the first `await` are pipelined.
-//! - **Calls may be dropped.** If the request was not sent yet, it never is; if it was, its answer
-//!   is ignored. Other calls are not affected.
-//! - **Sessions survive connections.** The client goes from server to server, renews its session,
-//!   sends credentials again, sets watches again. Requests that were queued wait; reads in flight
-//!   are sent again; a write in flight is never sent twice and fails with
+//!   response. A client sends its requests in call order without waiting for responses, and the
+//!   responses arrive in that order. Two calls before the first `await` are pipelined.
+//! - **Calls may be dropped.** If the request has not been sent yet, it never will be. Otherwise
+//!   its response is ignored.
+//! - **Sessions survive connection loss.** The client fails over to another server, resumes its
+//!   session, resends its credentials and re-registers its watches. Queued requests wait, and reads
+//!   in flight are retried. A write in flight is never sent twice, and fails with
 //!   [`Error::OutcomeUnknown`].
-//! - **Errors say what can be done**: [`Error::is_retryable`], [`Error::outcome_unknown`],
+//! - **Errors say what the caller can do**: [`Error::is_retryable`], [`Error::outcome_unknown`],
 //!   [`Error::is_final`].
-//! - **Watches do not miss changes silently.** A one-shot watch also reports a change that happened
-//!   while the client was disconnected. A lasting one gives [`EventKind::Resumed`] or
+//! - **Watches do not miss changes silently.** A one-time watch also reports a change that happened
+//!   while the client was disconnected. A persistent watch yields [`EventKind::Resumed`] or
 //!   [`EventKind::Lagged`] where events may be missing.
+//!
+//! # Invariants
+//! - The client never holds a mutex across I/O.
+//! - Dropping a future cancels only that call. Other calls and the session are not affected.
 //!
 //! # Errors
 //! ```
@@ -38,7 +42,7 @@
 //!
 //! let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
 //! runtime.block_on(async {
-//!     // Nobody listens there.
+//!     // No server listens on this port.
 //!     let connect = Client::builder("127.0.0.1:1").connect_timeout(Duration::from_millis(50));
 //!     let error = connect.connect().await.unwrap_err();
 //!     assert!(matches!(error, Error::Unreachable));
@@ -68,7 +72,7 @@ mod status;
 mod transaction;
 mod watch;
 
-/// The settings of TLS, for [`Builder::tls`].
+/// The TLS settings, for [`Builder::tls`].
 pub mod tls {
     pub use ::tls::{Format, Online, Options, Password, Store, Version};
 }

@@ -1,4 +1,4 @@
-//! Logins by SASL: with a name and a password, or with Kerberos tickets.
+//! SASL authentication, with a user name and password or with Kerberos tickets.
 
 use crate::Error;
 use sasl::{Credentials, Initiator};
@@ -6,7 +6,7 @@ use std::io;
 use std::sync::Arc;
 use tokio::task::spawn_blocking;
 
-/// Who logs in, and by what.
+/// The user and the method of authentication.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Login {
     Password(String, sasl::Password),
@@ -14,7 +14,7 @@ pub(crate) enum Login {
     Tickets(Tickets),
 }
 
-/// Where tickets come from, and whom they are for.
+/// The source of the Kerberos tickets, and the server principals that they are for.
 #[cfg(feature = "kerberos")]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Tickets {
@@ -34,7 +34,7 @@ impl Login {
             }
             #[cfg(feature = "kerberos")]
             Login::Tickets(Tickets { krb5, servers, kinit }) => {
-                // Whoever uses a ticket that could not be renewed hears of it then.
+                // A failed renewal is reported when the ticket is next used.
                 let report = Box::new(|_: &str| ());
                 let holder = kerberos::Holder::new(krb5.clone(), servers.clone(), kinit, report);
                 let wrong = |why| Error::Properties(format!("Kerberos: {why}"));
@@ -44,7 +44,7 @@ impl Login {
     }
 }
 
-/// A login that ended before it was begun.
+/// An authentication that failed before the exchange could start.
 #[derive(Debug, thiserror::Error)]
 #[error("{why}")]
 struct NoLogin {
@@ -52,13 +52,13 @@ struct NoLogin {
     why: String,
 }
 
-/// The login that a new connection to `host` begins with, with the name of the user.
+/// Prepares the SASL exchange for a new connection to `host`. Returns it with the user name.
 pub(crate) async fn begin(
     credentials: Option<Arc<dyn Credentials>>,
     host: String,
 ) -> io::Result<Option<(String, Box<dyn Initiator>)>> {
     let Some(credentials) = credentials else { return Ok(None) };
-    // A ticket may have to come from a Kerberos server, and that blocks.
+    // Obtaining a ticket from the KDC may block.
     let begun = spawn_blocking(move || {
         let mut random = [0; 16];
         getrandom::fill(&mut random).map_err(io::Error::other)?;
@@ -71,7 +71,7 @@ pub(crate) async fn begin(
     begun.await?.map(Some)
 }
 
-/// The error of [`begin`] in words for callers; `None` for other errors.
+/// Converts an error of [`begin`] into an error for callers; `None` for other errors.
 pub(crate) fn refusal(error: &io::Error) -> Option<Error> {
     let NoLogin { user, why } = error.get_ref()?.downcast_ref()?;
     Some(Error::LoginRefused { user: user.clone(), why: why.clone() })

@@ -1,8 +1,8 @@
-//! Files of client properties, as ZooKeeper's clients take them: TLS, logins and limits.
+//! Client properties files in the format of ZooKeeper's clients: TLS, SASL and limits.
 //!
-//! `zkCli.sh` takes the same properties as flags of Java, in the variable `CLIENT_JVMFLAGS`; a file
-//! overrides them. Keys that mean nothing here are ignored, since such a file may be shared with
-//! programs in Java. A key that would have to make the connection safer is refused if it cannot.
+//! `zkCli.sh` also accepts these properties as JVM flags in `CLIENT_JVMFLAGS`; a file overrides the
+//! flags. Keys that do not apply to this client are ignored, because the file may be shared with
+//! Java programs. A security-related key that this client cannot honour is an error.
 
 use crate::Error;
 use crate::login::Login;
@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The settings of a client that came from properties.
+/// Client settings that were read from properties.
 ///
 /// ```no_run
 /// use quorate_client::{Client, Properties};
@@ -28,13 +28,13 @@ use std::time::Duration;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Properties {
-    /// The settings of TLS, with `zookeeper.client.secure`.
+    /// The TLS settings, if `zookeeper.client.secure` is set.
     pub tls: Option<Options>,
     /// `jute.maxbuffer`, in bytes.
     pub frame_size_max: Option<usize>,
     /// `zookeeper.request.timeout`.
     pub request_timeout: Option<Duration>,
-    /// The login of the JAAS file that `java.security.auth.login.config` names.
+    /// The SASL credentials from the JAAS file that `java.security.auth.login.config` names.
     pub(crate) login: Option<Login>,
 }
 
@@ -49,8 +49,8 @@ impl Properties {
         entries.all()
     }
 
-    /// Reads the text of a file, which errors call `name`. No other file is opened, so there is no
-    /// login.
+    /// Parses the contents of a file; `name` is used in error messages. No other file is opened, so
+    /// no SASL credentials are loaded.
     ///
     /// # Errors
     /// As [`Properties::read`].
@@ -60,7 +60,7 @@ impl Properties {
         entries.properties()
     }
 
-    /// The user who logs in, and the password. `None` if there is none, also with Kerberos.
+    /// The SASL user name and password. `None` if SASL is not configured, or uses Kerberos.
     #[must_use]
     pub fn login(&self) -> Option<(&str, &str)> {
         match &self.login {
@@ -71,14 +71,14 @@ impl Properties {
         }
     }
 
-    /// Whether there is a login, of any kind.
+    /// Whether SASL authentication of any kind is configured.
     #[must_use]
     pub fn logs_in(&self) -> bool {
         self.login.is_some()
     }
 
-    /// What proves the user to servers; `None` if nobody logs in. For programs that have connections
-    /// of their own: [`Builder::properties`](crate::Builder::properties) takes it for a client.
+    /// The SASL credentials; `None` if SASL is not configured. This is for programs that open their
+    /// own connections. For a client, use [`Builder::properties`](crate::Builder::properties).
     ///
     /// # Errors
     /// [`Error::Properties`] if there is no Kerberos key.
@@ -86,8 +86,9 @@ impl Properties {
         self.login.as_ref().map(Login::credentials).transpose()
     }
 
-    /// What a shell of ZooKeeper would take: the flags of Java in `CLIENT_JVMFLAGS`, `JVMFLAGS` and
-    /// the JVM's own variables such as `JAVA_TOOL_OPTIONS`, and then a file if there is one.
+    /// Reads the properties as ZooKeeper's shell would: first the JVM flags in `CLIENT_JVMFLAGS`,
+    /// `JVMFLAGS` and the JVM's own variables such as `JAVA_TOOL_OPTIONS`, then the file, if one is
+    /// given.
     ///
     /// # Errors
     /// As [`Properties::read`].
@@ -96,7 +97,7 @@ impl Properties {
         Properties::of_variables(|name| variable(name).to_string_lossy().into_owned(), path)
     }
 
-    /// As [`Properties::of_environment`], with the values that `variable` gives.
+    /// Like [`Properties::of_environment`], but looks up the variables with `variable`.
     ///
     /// # Errors
     /// As [`Properties::read`].
@@ -120,7 +121,7 @@ impl Properties {
     }
 }
 
-/// Values by key, each with where it stands, for errors.
+/// Values by key, each with its source location for error messages.
 #[derive(Default)]
 struct Entries(BTreeMap<String, (String, String)>);
 
@@ -149,7 +150,7 @@ impl Entries {
         Ok(())
     }
 
-    /// Takes `-Dkey=value` out of the flags of Java.
+    /// Extracts the `-Dkey=value` entries from JVM flags.
     fn take_flags(&mut self, variable: &str, flags: &str) {
         for word in java_config::flags(flags) {
             if let Some(entry) = word.strip_prefix("-D") {
@@ -167,7 +168,7 @@ impl Entries {
         self.text(key).map(|text| text.eq_ignore_ascii_case("true"))
     }
 
-    /// An error about a key that has a value. The value may be a secret: it is not repeated.
+    /// An error about the value of a key. The message omits the value, which may be a secret.
     fn refuse(&self, key: &str, why: impl ToString) -> Error {
         let place = self.0.get(key).map_or("", |(_, place)| place);
         wrong(&format!("{place}: {key}"), why)
@@ -178,7 +179,7 @@ impl Entries {
         self.text(key).map(parse).transpose()
     }
 
-    /// All properties, with the login that another file has.
+    /// All properties, including the credentials from the JAAS file.
     fn all(&self) -> Result<Properties, Error> {
         Ok(Properties { login: self.login()?, ..self.properties()? })
     }
@@ -194,7 +195,8 @@ impl Entries {
         })
     }
 
-    /// The login of the section `Client`, or of that which `zookeeper.sasl.clientconfig` names.
+    /// The credentials in the JAAS section `Client`, or in the section that
+    /// `zookeeper.sasl.clientconfig` names.
     fn login(&self) -> Result<Option<Login>, Error> {
         const SECTION: &str = "zookeeper.sasl.clientconfig";
         let Some(path) = self.text("java.security.auth.login.config") else { return Ok(None) };
@@ -206,7 +208,7 @@ impl Entries {
         let jaas = jaas.map_err(|error| wrong(path, error))?;
         let name = self.text(SECTION).unwrap_or("Client");
         let Some(section) = jaas.section(name) else {
-            // The file may be for servers only, unless somebody names a section.
+            // The file may be for servers only, so this is an error only for a named section.
             let is_named = self.text(SECTION).is_some();
             let missing = || self.refuse(SECTION, format!("{path} has no such section"));
             return if is_named { Err(missing()) } else { Ok(None) };
@@ -227,7 +229,7 @@ impl Entries {
         Err(wrong(place, why))
     }
 
-    /// The login by Kerberos. The names of the servers follow as in ZooKeeper's client.
+    /// The Kerberos settings. Server principals are derived as in ZooKeeper's client.
     #[cfg(feature = "kerberos")]
     fn tickets(&self, section: &Section, place: &str) -> Result<Login, Error> {
         let text = |key: &str| self.text(key).map(str::to_owned);
@@ -272,7 +274,7 @@ impl Entries {
             let why = "expected JKS, PEM or PKCS12";
             Format::named(format).ok_or_else(|| self.refuse(&format!("{name}.type"), why))
         });
-        // As in ZooKeeper, a file with the password overrides the password.
+        // As in ZooKeeper, a password file overrides the password.
         let password = match (text("passwordPath"), text("password")) {
             (Some(file), _) => Password::File(file.into()),
             (None, Some(text)) => Password::Text(text.to_owned()),
@@ -281,7 +283,8 @@ impl Entries {
         Ok(Some(Store { path: path.into(), format: format.transpose()?, password }))
     }
 
-    /// `enabledProtocols` lists them; without it `protocol` is the only one.
+    /// The TLS versions in `enabledProtocols` or, without that key, the single version in
+    /// `protocol`.
     fn versions(&self) -> Result<Vec<Version>, Error> {
         const LIST: &str = "zookeeper.ssl.enabledProtocols";
         let Some(list) = self.text(LIST) else {
@@ -306,7 +309,7 @@ fn wrong(place: &str, why: impl ToString) -> Error {
     Error::Properties(format!("{place}: {}", why.to_string()))
 }
 
-/// The largest file that is read, in bytes. Real ones have some lines.
+/// The maximum size of a properties file, in bytes. Real files have only a few lines.
 const FILE_SIZE_MAX: usize = 1 << 20;
 
 #[cfg(test)]

@@ -1,5 +1,5 @@
-//! Locks and what else programs build of nodes and watches: the async side of the machines in
-//! `client-core`.
+//! Locks and other recipes built from znodes and watches: the async wrappers around the state
+//! machines in `client-core`.
 
 pub(crate) mod barrier;
 pub(crate) mod cache;
@@ -22,7 +22,7 @@ use crate::{Client, Error};
 use client_core::{News, RecipeId};
 use tokio::sync::watch;
 
-/// A recipe that runs on the session. It is told to end with this value.
+/// A recipe that runs on the session. Dropping this value stops the recipe.
 #[derive(Debug)]
 pub(crate) struct Run {
     pub(crate) handle: Handle,
@@ -30,7 +30,7 @@ pub(crate) struct Run {
 }
 
 impl Run {
-    /// Begins a recipe. The listener gets all its news, in the task of the session.
+    /// Starts a recipe. The listener is called with each of its updates, in the session's task.
     pub(crate) fn begin(
         handle: &Handle,
         recipe: impl client_core::Recipe + 'static,
@@ -40,7 +40,7 @@ impl Run {
         Ok(Run { handle: handle.clone(), id })
     }
 
-    /// Begins a recipe of which the caller needs only the latest news.
+    /// Starts a recipe whose caller needs only the latest update.
     pub(crate) fn watched(
         handle: &Handle,
         recipe: impl client_core::Recipe + 'static,
@@ -51,12 +51,11 @@ impl Run {
     }
 }
 
-/// Runs a recipe until it has done what it is for, and returns the news that say so. It is given up
-/// with the future.
+/// Runs a recipe to completion, and returns its final update. Dropping the future stops the recipe.
 ///
 /// # Errors
-/// It has failed, or the session is over.
-#[allow(clippy::wildcard_enum_match_arm)] // each recipe has news of its own
+/// The recipe has failed, or the session has ended.
+#[allow(clippy::wildcard_enum_match_arm)] // each recipe has its own updates
 pub(crate) async fn finish(
     client: &Client,
     recipe: impl client_core::Recipe + 'static,
@@ -74,12 +73,12 @@ pub(crate) async fn finish(
 
 impl Drop for Run {
     fn drop(&mut self) {
-        // Without the task there is no session, and nothing that could stay behind.
+        // If the task has ended, so has the session, and there is nothing to clean up.
         let _ = self.handle.commands.send(Command::Stop(self.id));
     }
 }
 
-/// Takes the news of a recipe.
+/// A callback for a recipe's updates.
 pub(crate) struct Listener(pub(crate) Box<dyn FnMut(News) + Send>);
 
 impl std::fmt::Debug for Listener {

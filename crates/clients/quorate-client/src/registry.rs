@@ -1,6 +1,6 @@
-//! The service registry: programs find the instances of services, and offer their own.
+//! The client of the service registry: programs discover service instances and register their own.
 //!
-//! It speaks Consul's HTTP API, with Quorate's agents and with Consul's. Needs the feature
+//! It uses Consul's HTTP API, and works with both Quorate and Consul agents. Requires the feature
 //! `registry`.
 //!
 //! ```no_run
@@ -46,17 +46,18 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
-/// The way to a service registry. Clones share it.
+/// A handle to a service registry. Clones share it.
 ///
-/// # What it promises
-/// - **Choosing waits for nobody.** Each service that is watched has a copy in this program, which one
-///   question to an agent keeps fresh.
-/// - **The registry never cuts connections that work.** Without it, the last known instances stay. An
-///   instance goes only if a check says that it does not work, or if it is not listed any more while
-///   at least half as many are as before. Otherwise it is doubted, and goes when agents have not
-///   listed it for five minutes, or when a call to it has [failed](Service::failed).
-/// - **An agent that fails is replaced by the next one.** When all have failed, they are asked again
-///   after a pause, which grows from a tenth of a second to ten.
+/// # Guarantees
+/// - **Picking an instance never waits.** Each watched service is cached in this process, and one
+///   blocking query to an agent keeps it up to date.
+/// - **A registry failure never removes working instances.** While the registry is unreachable, the
+///   last known instances are kept. An instance is removed immediately only if a health check
+///   fails, or if it is no longer listed while the registry still lists at least half as many
+///   instances as before. Otherwise it is marked as doubted, and removed once agents have not
+///   listed it for five minutes, or a call to it has [failed](Service::failed).
+/// - **If an agent fails, the client fails over to the next one.** When all have failed, it retries
+///   with a backoff that grows from 100 ms to 10 s.
 #[derive(Clone, Debug)]
 pub struct Registry {
     settings: Arc<Settings>,
@@ -65,7 +66,7 @@ pub struct Registry {
 
 #[derive(Clone, Debug)]
 struct Settings {
-    /// `HOST:PORT`, in the order in which they are preferred.
+    /// `HOST:PORT`, in order of preference.
     agents: Vec<String>,
     token: Option<HeaderValue>,
     folder: Option<PathBuf>,
@@ -73,7 +74,8 @@ struct Settings {
 }
 
 impl Registry {
-    /// The registry of these agents: each `HOST` or `HOST:PORT`, the nearest one first.
+    /// A registry that is reached through these agents. Each is `HOST` or `HOST:PORT`; list the
+    /// nearest first.
     ///
     /// # Errors
     /// [`Error::Address`].
@@ -88,14 +90,14 @@ impl Registry {
         Ok(Registry { settings, watched: Arc::default() })
     }
 
-    /// The same with another setting. What is watched already keeps its own.
+    /// A copy with changed settings. Services that are already watched keep the old settings.
     fn with(&self, change: impl FnOnce(&mut Settings)) -> Registry {
         let mut settings = (*self.settings).clone();
         change(&mut settings);
         Registry { settings: Arc::new(settings), watched: Arc::default() }
     }
 
-    /// Sends a token of Consul's access rules with each question.
+    /// Sends this Consul ACL token with each request.
     ///
     /// # Errors
     /// [`Error::Token`].
@@ -105,14 +107,15 @@ impl Registry {
         Ok(self.with(|settings| settings.token = Some(token)))
     }
 
-    /// By which rule [`Service::pick`] chooses.
+    /// Sets the load-balancing policy of [`Service::pick`].
     #[must_use]
     pub fn choice(self, choice: Choice) -> Registry {
         self.with(|settings| settings.choice = choice)
     }
 
-    /// Keeps what is known in a folder, which is made if there is none. So a program that starts again
-    /// while the registry is gone goes on with what it knew, if that is less than a day old.
+    /// Saves the known instances in a directory, which is created if necessary. A program that
+    /// restarts while the registry is unreachable continues with the saved instances, if they are
+    /// less than a day old.
     ///
     /// # Errors
     /// [`Error::Folder`].
@@ -125,7 +128,7 @@ impl Registry {
         Ok(self.with(|settings| settings.folder = Some(folder)))
     }
 
-    /// Follows a service. All handles of one service share what is known. To be called within a tokio
+    /// Watches a service. All handles to one service share one cache. Must be called within a tokio
     /// runtime.
     #[must_use]
     pub fn watch(&self, service: &str) -> Service {
@@ -140,16 +143,16 @@ impl Registry {
         Service::new(following)
     }
 
-    /// Registers an instance, and reports that this program runs, until the result is dropped. It is
-    /// registered again when the agent has forgotten it, and at the next agent when this one is
-    /// silent for longer than the TTL. To be called within a tokio runtime.
+    /// Registers an instance and sends TTL heartbeats for it, until the result is dropped. The
+    /// instance is registered again if the agent has forgotten it, and with the next agent if the
+    /// current one does not respond for longer than the TTL. Must be called within a tokio runtime.
     #[must_use = "the instance is registered only as long as this lives"]
     pub fn register(&self, offer: Offer) -> Registration {
         Registration::start(Arc::clone(&self.settings), offer, seed())
     }
 }
 
-/// An agent's address with its port.
+/// Validates an agent's address, and normalizes it to `HOST:PORT`.
 fn address(text: &str) -> Result<String, Error> {
     let fail = |why| Err(Error::Address { address: text.to_owned(), why });
     if text.starts_with("https://") {
@@ -175,7 +178,7 @@ fn address(text: &str) -> Result<String, Error> {
     }
 }
 
-/// A number that others do not have. Nothing secret depends on it.
+/// A seed that differs between processes. It is not used for anything secret.
 fn seed() -> u64 {
     crate::builder::random().map_or_else(|_| crate::clock::now().0, u64::from_le_bytes)
 }

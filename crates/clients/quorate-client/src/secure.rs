@@ -1,7 +1,7 @@
-//! TLS: connections that may be encrypted, and the causes of those that cannot be made.
+//! Connections with optional TLS, and explanations of TLS failures.
 //!
-//! The library of TLS names causes in its own terms, and a server of plain text gives none at all.
-//! Here each becomes a text that says what to change.
+//! The TLS library reports errors in its own terms, and a plaintext server reports no cause at all.
+//! This module turns each failure into a message that says what to change.
 
 use ::tls::rustls::{self, AlertDescription, CertificateError};
 use std::io;
@@ -20,14 +20,14 @@ pub(crate) enum Stream {
     Tls(Box<TlsStream>),
 }
 
-/// The side of a connection that is read.
+/// The read half of a connection.
 #[derive(Debug)]
 pub(crate) enum Reader {
     Plain(OwnedReadHalf),
     Tls(ReadHalf<Box<TlsStream>>),
 }
 
-/// The side that is written.
+/// The write half of a connection.
 #[derive(Debug)]
 pub(crate) enum Writer {
     Plain(OwnedWriteHalf),
@@ -35,10 +35,10 @@ pub(crate) enum Writer {
 }
 
 impl Stream {
-    /// Encrypts a connection to a host, if the client has TLS.
+    /// Performs the TLS handshake with a host, if the client uses TLS.
     ///
     /// # Errors
-    /// The cause in words, if one side does not accept the other.
+    /// A readable cause, if either side rejects the other.
     pub(crate) async fn open(
         socket: TcpStream,
         host: &str,
@@ -92,12 +92,12 @@ impl Stream {
     }
 }
 
-/// Why a connection cannot be had by TLS, in words.
+/// A readable cause of a failed TLS handshake.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 struct Refusal(String);
 
-/// The cause of a connection that was refused or broken by TLS; `None` for other errors.
+/// The cause, if TLS rejected or broke the connection; `None` for other errors.
 pub(crate) fn refusal(error: &io::Error) -> Option<String> {
     let inner = error.get_ref()?;
     match inner.downcast_ref::<Refusal>() {
@@ -106,7 +106,7 @@ pub(crate) fn refusal(error: &io::Error) -> Option<String> {
     }
 }
 
-/// What the library of TLS says, with what to do.
+/// The TLS library's message, with advice on how to fix the problem.
 fn cause(error: &io::Error) -> Option<String> {
     let error = error.get_ref()?.downcast_ref::<rustls::Error>()?;
     if matches!(error, rustls::Error::InvalidMessage(_)) {
@@ -136,7 +136,7 @@ fn is_misnamed(error: &rustls::Error) -> bool {
     )
 }
 
-/// What a server says that does not accept a client's certificate, or has none.
+/// The alerts that a server sends if the client's certificate is rejected or missing.
 const CERTIFICATE_ALERTS: [AlertDescription; 6] = [
     AlertDescription::CertificateRequired,
     AlertDescription::BadCertificate,

@@ -1,4 +1,4 @@
-//! The sockets: dials, the link in use, and probes for a server that takes writes.
+//! The sockets: connection attempts, the current connection, and probes for a read-write server.
 
 use crate::secure::{Reader, Stream, Writer};
 use bytes::{Buf, BytesMut};
@@ -14,13 +14,13 @@ use tokio::net::{TcpStream, lookup_host};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-/// How many bytes one read has room for at least.
+/// The minimum buffer space for one read, in bytes.
 const READ_SIZE: usize = 16 * 1024;
 /// How long a probe may take.
 const PROBE_TIME_MAX: Duration = Duration::from_secs(2);
-/// How long one address of a name is tried alone, before the next is tried as well.
+/// How long one address of a host is tried alone, before the next is tried in parallel.
 const HEAD_START: Duration = Duration::from_millis(250);
-/// How many addresses are remembered: more than a list of servers has.
+/// How many addresses are remembered. This is more than any realistic server list has.
 const USED_MAX: usize = 64;
 
 /// A connection that is open.
@@ -31,20 +31,20 @@ pub(crate) struct Link {
     pub(crate) outgoing: Outgoing,
 }
 
-/// The side that is read.
+/// The read half.
 #[derive(Debug)]
 pub(crate) struct Incoming {
     socket: Reader,
     pub(crate) frames: Frames,
 }
 
-/// The side that is written.
+/// The write half.
 #[derive(Debug)]
 pub(crate) struct Outgoing {
     socket: Writer,
-    /// Bytes that the socket has not taken yet.
+    /// Bytes that have not been written to the socket yet.
     pub(crate) buffer: BytesMut,
-    /// Whether TLS may still hold some of what it has taken.
+    /// Whether the TLS layer may still have buffered data.
     is_flushing: bool,
 }
 
@@ -60,7 +60,7 @@ impl Link {
 }
 
 impl Incoming {
-    /// Reads once. May be cancelled without losing anything.
+    /// Reads once. Cancel safe.
     pub(crate) async fn read(&mut self) -> io::Result<()> {
         self.frames.buffer.reserve(READ_SIZE);
         let read = match &mut self.socket {
@@ -75,12 +75,12 @@ impl Incoming {
 }
 
 impl Outgoing {
-    /// Writes what the socket takes without waiting.
+    /// Writes as much as the socket accepts without blocking.
     pub(crate) fn write_now(&mut self) -> io::Result<()> {
         let socket = match &mut self.socket {
             Writer::Plain(socket) => socket,
             Writer::Tls(_) => {
-                // What is left is polled again, with a waker, before the task waits.
+                // Any remainder is polled again, with a real waker, before the task sleeps.
                 let mut context = Context::from_waker(Waker::noop());
                 return match self.poll_write(&mut context) {
                     Poll::Ready(outcome) => outcome,
@@ -123,8 +123,8 @@ impl Outgoing {
         Poll::Ready(Ok(()))
     }
 
-    /// Waits until the socket takes more, and writes once; waits for ever if there is nothing to
-    /// write. May be cancelled without losing anything.
+    /// Waits until the socket is writable, and writes once. Never completes if there is nothing to
+    /// write. Cancel safe.
     pub(crate) async fn write(&mut self) -> io::Result<()> {
         if self.buffer.is_empty() && !self.is_flushing {
             return std::future::pending().await;
@@ -136,10 +136,11 @@ impl Outgoing {
     }
 }
 
-/// The addresses that were connected to, the last one at the end.
+/// The addresses that were connected to, most recent last.
 ///
-/// A name can stand for several servers, and one of them may accept connections without serving
-/// them. So each attempt to connect to a name begins with another address than the last time.
+/// A host name can resolve to several servers, and one of them may accept connections without
+/// serving them. Each attempt to connect to a name therefore starts with a different address than
+/// the previous attempt.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Used(Vec<SocketAddr>);
 
@@ -152,16 +153,16 @@ impl Used {
         self.0.push(address);
     }
 
-    /// Puts addresses that were never used first, then those whose last use is the longest ago.
+    /// Sorts unused addresses first, then the least recently used.
     fn order(&self, found: &mut [SocketAddr]) {
         found.sort_by_key(|address| self.0.iter().position(|used| used == address));
     }
 }
 
-/// The TLS of a client that has it.
+/// The client's TLS configuration, if it uses TLS.
 pub(crate) type Tls = Option<Arc<::tls::Client>>;
 
-/// Connects to one of the addresses that the host's name has now.
+/// Resolves the host's name, and connects to one of its addresses.
 pub(crate) async fn dial(host: Host, used: Used, tls: Tls) -> io::Result<Stream> {
     let mut found: Vec<SocketAddr> = lookup_host((host.name.as_str(), host.port)).await?.collect();
     used.order(&mut found);
@@ -170,8 +171,8 @@ pub(crate) async fn dial(host: Host, used: Used, tls: Tls) -> io::Result<Stream>
     Stream::open(socket, &host.name, tls.as_ref()).await
 }
 
-/// Tries one address after the other: the next as soon as the earlier ones have failed, or when
-/// they have been slow for [`HEAD_START`].
+/// Tries the addresses in order, and returns the first connection. The next attempt starts as soon
+/// as an earlier one fails, or after [`HEAD_START`].
 async fn first_of(found: Vec<SocketAddr>) -> io::Result<TcpStream> {
     let mut untried = found.into_iter();
     let mut attempts = JoinSet::new();
@@ -191,15 +192,15 @@ async fn first_of(found: Vec<SocketAddr>) -> io::Result<TcpStream> {
     }
 }
 
-/// The answer to the question whether a server takes writes.
+/// The result of probing whether a server accepts writes.
 pub(crate) struct Probed {
     pub(crate) host: Host,
     pub(crate) read_write: bool,
-    /// The address that was asked, if one could be reached.
+    /// The address that was probed, if any was reachable.
     pub(crate) address: Option<SocketAddr>,
 }
 
-/// Asks a server whether it takes writes, at one of its addresses.
+/// Checks whether a server accepts writes, at one of its addresses.
 pub(crate) async fn probe(host: Host, used: Used, tls: Tls) -> Probed {
     let mut address = None;
     let ask = async {

@@ -3,20 +3,21 @@
 use crate::{Identity, State};
 use std::time::Duration;
 
-/// The state of a client's session at a moment.
+/// A snapshot of the state of a client's session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Status {
-    /// Whether the session has a server, has lost its connection, or is over.
+    /// Whether the session is connected, disconnected or has ended.
     pub state: State,
-    /// What another client needs to take the session over; the id is 0 while there is no session.
+    /// The credentials with which another client can take over the session. The id is 0 until a
+    /// session is open.
     pub identity: Identity,
-    /// The session time-out that the server has granted; before that, the one that was asked for.
+    /// The session timeout that the server has granted or, until then, the requested timeout.
     pub session_timeout: Duration,
 }
 
 impl Status {
-    /// Whether requests are being answered.
+    /// Whether the session is connected to a server.
     #[must_use]
     pub fn is_connected(&self) -> bool {
         matches!(self.state, State::Connected | State::ReadOnly)

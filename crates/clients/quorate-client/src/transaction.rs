@@ -1,10 +1,10 @@
-//! Several writes, all or none.
+//! Several writes that are applied atomically.
 
 use crate::{Acl, Mode};
 use bytes::Bytes;
 use client_core::{ANY_VERSION, Op};
 
-/// Writes that are done together or not at all, in their order.
+/// A sequence of writes that are applied atomically and in order.
 ///
 /// ```
 /// use quorate_client::{Mode, Transaction};
@@ -27,24 +27,24 @@ impl Transaction {
         Transaction::default()
     }
 
-    /// How many operations it has.
+    /// The number of operations.
     #[must_use]
     pub fn len(&self) -> usize {
         self.ops.len()
     }
 
-    /// Whether it has none.
+    /// Whether the transaction has no operations.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.ops.is_empty()
     }
 
-    /// Creates a node that is open to everyone.
+    /// Creates a znode whose ACL is open to all clients.
     pub fn create(self, path: &str, data: impl Into<Bytes>, mode: Mode) -> Self {
         self.create_with_acl(path, data, mode, Acl::open())
     }
 
-    /// Creates a node with an access list.
+    /// Creates a znode with this ACL.
     pub fn create_with_acl(
         self,
         path: &str,
@@ -55,24 +55,24 @@ impl Transaction {
         self.with(Op::Create { path: path.to_owned(), data: Some(data.into()), acl, mode })
     }
 
-    /// Deletes a node, which must have this version; `None` for any.
+    /// Deletes a znode, which must have this version; `None` matches any version.
     pub fn delete(self, path: &str, version: Option<i32>) -> Self {
         self.with(Op::Delete { path: path.to_owned(), version: version.unwrap_or(ANY_VERSION) })
     }
 
-    /// Replaces a node's data. The node must have this version; `None` for any.
+    /// Replaces a znode's data. The znode must have this version; `None` matches any version.
     pub fn set(self, path: &str, data: impl Into<Bytes>, version: Option<i32>) -> Self {
         let version = version.unwrap_or(ANY_VERSION);
         self.with(Op::SetData { path: path.to_owned(), data: Some(data.into()), version })
     }
 
-    /// Changes nothing, and fails the whole transaction if the node does not exist or has another
-    /// version.
+    /// Changes nothing, and fails the whole transaction if the znode does not exist or has a
+    /// different version.
     pub fn check(self, path: &str, version: Option<i32>) -> Self {
         self.with(Op::Check { path: path.to_owned(), version: version.unwrap_or(ANY_VERSION) })
     }
 
-    /// Stores null in place of the data of the last operation, if that has data.
+    /// Replaces the data of the last operation with null, if that operation has data.
     pub fn null_data(mut self) -> Self {
         if let Some(Op::Create { data, .. } | Op::SetData { data, .. }) = self.ops.last_mut() {
             *data = None;

@@ -1,7 +1,8 @@
 //! Streams of watch events.
 //!
-//! A stream holds a bounded number of events. If its consumer is slower, the events beyond that are
-//! dropped, and [`EventKind::Lagged`] stands in their place. What comes after it is complete again.
+//! A stream buffers a bounded number of events. If its consumer falls further behind, the excess
+//! events are dropped and replaced by one [`EventKind::Lagged`]. After that event the stream is
+//! complete again.
 
 use crate::Error;
 use crate::handle::{Command, WeakHandle};
@@ -11,23 +12,23 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::task::{Context, Poll, ready};
 use tokio::sync::mpsc;
 
-/// What has happened to a watched node, or to the watch itself.
+/// What has happened to a watched znode, or to the watch itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum EventKind {
-    /// The node was created.
+    /// The znode was created.
     Created,
-    /// The node was deleted.
+    /// The znode was deleted.
     Deleted,
-    /// The node's data was replaced.
+    /// The znode's data was replaced.
     DataChanged,
     /// A child was created or deleted. Recursive watches report the child itself instead.
     ChildrenChanged,
-    /// A lasting watch was set again after a lost connection, and changes in between were not
-    /// reported. Read again what you depend on.
+    /// A persistent watch was re-registered after a connection loss, and changes in between were
+    /// not reported. Re-read the znodes that you depend on.
     Resumed,
-    /// Events were dropped here, because they came faster than they were taken. Read again what you
-    /// depend on.
+    /// Events were dropped here, because they arrived faster than they were consumed. Re-read the
+    /// znodes that you depend on.
     Lagged,
     /// The watch was removed. This is its last event.
     Removed,
@@ -37,19 +38,19 @@ pub enum EventKind {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Event {
-    /// The change, or the fate of the watch itself.
+    /// The kind of change to the znode or to the watch.
     pub kind: EventKind,
-    /// The path of the node; for events about the watch itself, the watched path.
+    /// The path of the znode; for events about the watch itself, the watched path.
     pub path: String,
-    /// The transaction that caused it; -1 if the server does not say.
+    /// The zxid of the transaction that caused the event; -1 if the server does not report it.
     pub zxid: i64,
 }
 
 /// The events of one watch, as a stream.
 ///
-/// A one-shot watch gives one event and ends. A lasting one goes on, also on other connections,
-/// until it is dropped or removed or the session is over. When the last watch of a path is dropped,
-/// the server is told to remove it, too.
+/// A one-time watch yields one event and ends. A persistent watch continues, even across
+/// reconnects, until it is dropped or removed or the session ends. When the last watch on a path is
+/// dropped, the client also removes it from the server.
 #[derive(Debug)]
 pub struct Watch {
     id: WatcherId,
@@ -66,11 +67,11 @@ pub struct Watch {
 struct Buffer {
     /// How many events are in the channel.
     held: AtomicUsize,
-    /// Whether a mark of lost events is in the channel: until it is taken, nothing more goes in.
+    /// Whether a `Lagged` event is in the channel. No events are added until it is consumed.
     is_lagging: AtomicBool,
 }
 
-/// The end of a watch's channel into which the task puts its events.
+/// The sending side of a watch's channel, which the session's task uses.
 #[derive(Debug)]
 pub(crate) struct Notifier {
     events: mpsc::UnboundedSender<Event>,
@@ -94,7 +95,7 @@ impl Notifier {
             self.buffer.is_lagging.store(true, Ordering::Release);
             Event { kind: EventKind::Lagged, path: self.path.clone(), zxid: -1 }
         };
-        // A stream that is gone needs no more.
+        // A dropped stream needs no more events.
         self.events.send(event).is_ok() && !is_last
     }
 }
@@ -146,12 +147,12 @@ impl Watch {
         &self.path
     }
 
-    /// The next event; `None` when there will be none. May be cancelled without losing an event.
+    /// The next event; `None` when the watch has ended. Cancel safe: no event is lost.
     pub async fn next(&mut self) -> Option<Event> {
         std::future::poll_fn(|cx| self.poll_next(cx)).await
     }
 
-    /// The next event, as a stream's `poll_next`.
+    /// Polls for the next event, like a stream's `poll_next`.
     pub fn poll_next(&mut self, cx: &mut Context<'_>) -> Poll<Option<Event>> {
         let event = ready!(self.events.poll_recv(cx));
         if let Some(event) = &event {
@@ -165,10 +166,11 @@ impl Watch {
         Poll::Ready(event)
     }
 
-    /// Removes the watch, and waits until that is done. Dropping it does the same without waiting.
+    /// Removes the watch, and waits until the removal is complete. Dropping the watch removes it
+    /// without waiting.
     ///
     /// # Errors
-    /// [`Error::Refused`] with `NoWatcher` if it is not set any more.
+    /// [`Error::Refused`] with `NoWatcher` if the watch is no longer set.
     pub async fn remove(mut self) -> Result<(), Error> {
         let Some(handle) = self.handle.upgrade() else { return Err(self.handle.final_error()) };
         let outcome = handle

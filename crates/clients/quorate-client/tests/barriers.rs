@@ -1,4 +1,4 @@
-//! Barriers: who waits, and until when.
+//! Barriers: which clients wait, and for how long.
 
 use crate::Place;
 use quorate_client::{Error, Layout};
@@ -25,7 +25,7 @@ pub async fn a_barrier_keeps_everybody_back(place: Place) {
     two.close().await;
 }
 
-/// Several rounds: a member that comes again does not disturb those that are leaving.
+/// Several rounds: a member that re-enters does not disturb the members that are still leaving.
 pub async fn members_begin_and_end_together(place: Place) {
     const SIZE: usize = 3;
     let (entered, left) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicUsize::new(0)));

@@ -1,11 +1,11 @@
-//! Caches: what they have, what they tell, and what they do without a connection.
+//! Caches: their contents, the changes that they report, and their behaviour without a connection.
 
 use crate::Place;
 use crate::proxy::Proxy;
 use quorate_client::{Acl, Cache, Changes, Client, Error, Mode, Nodes, Transaction};
 use std::time::Duration;
 
-/// The paths and data of all nodes.
+/// The paths and data of all znodes.
 fn shown(nodes: &Nodes) -> Vec<String> {
     nodes.iter().map(|(path, node)| format!("{path}={}", text(&node.data))).collect()
 }

@@ -1,4 +1,4 @@
-//! Counters and values: each change is made once, whoever makes others.
+//! Counters and values: each update is applied exactly once, even under contention.
 
 use crate::Place;
 use crate::proxy::Proxy;
@@ -75,7 +75,7 @@ pub async fn an_increment_survives_a_lost_reply(place: Place) {
     let client = place.builder_at(&proxy.address()).connect().await.unwrap();
     let other = place.client().await;
     let (counter, same) = (client.counter("/count"), other.counter("/count"));
-    // It knows the count from now on, and needs no answer until it has written.
+    // The counter now caches the value, and needs no response before its next write.
     assert_eq!(counter.add(1).await, Ok(1));
     for sum in 2..6 {
         proxy.set_answers(false);

@@ -1,4 +1,4 @@
-//! Nodes, access lists, transactions, order: everything that needs no fault.
+//! Znodes, ACLs, transactions and ordering: the scenarios without faults.
 
 use crate::Place;
 use quorate_client::{
@@ -58,7 +58,7 @@ pub async fn modes_make_what_they_say(place: Place) {
     mine.sort();
     assert_eq!(mine, ["/e".to_owned(), path]);
     assert_eq!(create("/c", Mode::Container).await.unwrap().stat.ephemeral_owner, 0);
-    // Off by default, so a server that the suite did not start may refuse it.
+    // TTL znodes are off by default, so a server that the suite did not start may reject them.
     let life = Duration::from_secs(1000);
     match create("/t", Mode::PersistentWithTtl(life)).await {
         Ok(created) => {
@@ -109,7 +109,7 @@ pub async fn access_lists_hold_and_credentials_open_them(place: Place) {
     assert_eq!(owner.set_acl("/mine", Acl::read_only(), Some(0)).await.unwrap().aversion, 1);
     assert!(matches!(owner.set_acl("/mine", vec![], None).await, Err(Error::InvalidArgument(_))));
 
-    // A scheme that no server knows is refused, and that is final.
+    // An unknown scheme is rejected, which ends the session.
     assert_eq!(stranger.add_auth("no-such-scheme", "x").await, Err(Error::AuthFailed));
     assert_eq!(stranger.get("/mine").await, Err(Error::AuthFailed));
     owner.close().await;
@@ -154,7 +154,7 @@ pub async fn other_operations_answer(place: Place) {
     client.create("/a/b", "").await.unwrap();
     assert_eq!(client.descendant_count("/").await, Ok(2));
     assert_eq!(client.descendant_count("/none").await, Err(Error::NoNode));
-    // The configuration is found whatever the chroot, and a stranger cannot change it.
+    // The configuration is readable under any chroot, and an unauthorized client cannot change it.
     let (_, stat) = client.config().await.unwrap();
     assert_eq!(stat.num_children, 0);
     let change = quorate_client::Reconfig { leaving: Some("9".into()), ..Default::default() };
@@ -203,7 +203,7 @@ pub async fn a_chroot_hides_what_is_above(place: Place) {
     outer.close().await;
 }
 
-/// Servers before 3.9 do not say which transaction an event comes from.
+/// Servers before ZooKeeper 3.9 do not report the zxid of an event.
 fn watch_zxid(created: &quorate_client::Created, said: i64) -> i64 {
     if said == -1 { -1 } else { created.stat.czxid }
 }

@@ -1,4 +1,4 @@
-//! Decisions: the first value holds, whoever asks and whatever breaks.
+//! Decisions: the first value is final, for every client and despite faults.
 
 use crate::Place;
 use crate::proxy::Proxy;
@@ -12,7 +12,7 @@ pub async fn the_first_value_holds(place: Place) {
     assert_eq!(two.set_acl("/a/b", Acl::open(), None).await, Err(Error::NoAuth));
     assert_eq!(one.decide("/empty", "").await.unwrap(), "");
     assert_eq!(two.decide("/empty", "two").await.unwrap(), "");
-    // Undone by somebody who may.
+    // A client with permission to delete the znode undoes the decision.
     one.delete("/a/b", None).await.unwrap();
     assert_eq!(two.decide("/a/b", "two").await.unwrap(), "two");
 
@@ -58,7 +58,7 @@ pub async fn callers_agree_though_connections_break(place: Place) {
                 two.decide(&path, "two").await.unwrap();
             }
             while two.exists(&path).await.unwrap().is_none() {}
-            // The reply to the one who created it may be lost.
+            // The creator's reply may be lost.
             proxy.cut();
         });
         let first = first.unwrap();

@@ -1,10 +1,10 @@
-//! What ensembles have: a server without its quorum, a change of members, linearizable reads.
+//! Ensemble features: a server without a quorum, reconfiguration, and linearizable reads.
 
 use crate::servers::{Server, member_address};
 use quorate_client::{Client, Error, ErrorCode, Mode, Reconfig, State};
 use std::time::Duration;
 
-/// Longest wait for a state; a probe for a better server waits up to a minute between two looks.
+/// The longest wait for a state. Probes for a read-write server can be up to a minute apart.
 const WAIT_MAX: Duration = Duration::from_secs(100);
 
 async fn until(client: &Client, state: State) {
@@ -28,7 +28,8 @@ async fn ours_without_quorum_serves_reads_until_a_better_one_is_found() {
     reads_until_a_better_one_is_found(&alone, &whole).await;
 }
 
-/// Both have read-only mode on: only then does the whole one say to everyone that it takes writes.
+/// Both servers have read-only mode enabled: only then does the server with a quorum answer probes
+/// from any client with `rw`.
 async fn reads_until_a_better_one_is_found(alone: &Server, whole: &Server) {
     let client = Client::builder(&alone.hosts).read_only(true).connect().await.unwrap();
     assert_eq!(client.status().state, State::ReadOnly);
@@ -37,7 +38,7 @@ async fn reads_until_a_better_one_is_found(alone: &Server, whole: &Server) {
     assert_eq!(refused, Error::Refused(ErrorCode::NotReadOnly));
     assert!(refused.is_retryable() && !refused.outcome_unknown());
     client.close().await;
-    // Who did not ask for such a server does not get it.
+    // A client that does not allow read-only servers is not connected to one.
     let picky = Client::builder(&alone.hosts).connect_timeout(Duration::from_secs(1));
     assert!(matches!(picky.connect().await, Err(Error::Unreachable)));
 
@@ -45,7 +46,7 @@ async fn reads_until_a_better_one_is_found(alone: &Server, whole: &Server) {
     let picky = Client::connect(&both).await.unwrap();
     assert_eq!(picky.status().state, State::Connected);
     picky.close().await;
-    // The seed decides which comes first; among a few each does.
+    // The seed decides which server is tried first; a few seeds cover both.
     let mut moved = 0;
     for seed in 0..8 {
         let client = Client::builder(&both).read_only(true).seed(seed).connect().await.unwrap();
@@ -75,7 +76,7 @@ async fn members_are_changed_and_the_configuration_is_watched() {
     assert!(String::from_utf8_lossy(&joined).contains("server.2="), "{joined:?}");
     let event = watch.next().await.unwrap();
     assert_eq!(event.path, "/zookeeper/config");
-    // The same once more is for a version that was.
+    // Repeating the request fails, because its version is now stale.
     assert_eq!(client.reconfig(join).await, Err(Error::BadVersion));
     let leave = Reconfig { leaving: Some("2".to_owned()), ..Reconfig::default() };
     let (left, _) = client.reconfig(leave).await.unwrap();

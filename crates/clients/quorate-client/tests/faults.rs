@@ -1,4 +1,4 @@
-//! Connections that are cut, answers that are lost, sessions that end.
+//! Cut connections, lost responses, and sessions that end.
 
 use crate::Place;
 use crate::proxy::Proxy;
@@ -11,7 +11,7 @@ async fn until(client: &Client, state: State) {
     client.subscribe().wait_for(|status| status.state == state).await.unwrap();
 }
 
-/// A proxy, a client through it, and a client beside it.
+/// A proxy, a client that connects through it, and a client that connects directly.
 async fn behind_proxy(place: &Place) -> (Proxy, Client, Client) {
     let proxy = Proxy::start(&place.hosts).await;
     let client = place.builder_at(&proxy.address()).connect().await.unwrap();
@@ -44,7 +44,7 @@ pub async fn watches_tell_what_happened_while_disconnected(place: Place) {
     assert_eq!(next(&mut created).await, told(EventKind::Created, "/new"));
     assert_eq!(next(&mut children).await, told(EventKind::ChildrenChanged, "/d"));
     assert_eq!(next(&mut lasting).await, told(EventKind::Resumed, "/l"));
-    // What the one-shot watches were told reaches every watch that covers it.
+    // The events for the one-time watches also reach every other watch that covers their path.
     while next(&mut tree).await != told(EventKind::Resumed, "/") {}
     other.set("/quiet", "1", None).await.unwrap();
     assert_eq!(next(&mut quiet).await, told(EventKind::DataChanged, "/quiet"));
@@ -85,10 +85,10 @@ pub async fn a_lost_answer_is_of_unknown_outcome(place: Place) {
     proxy.set_answers(true);
     let error = write.await.unwrap_err();
     assert!(error.outcome_unknown() && !error.is_retryable(), "{error:?}");
-    // Reads are asked again, and see what the write did.
+    // Reads are retried, and see the effect of the write.
     assert_eq!(read.await.unwrap().0, "1");
     assert_eq!(queued_read.await.unwrap().0, "1");
-    // What was never sent is sent once.
+    // A write that was still queued is sent once.
     assert_eq!(queued_write.await.unwrap().version, 2);
     client.close().await;
     other.close().await;
@@ -115,7 +115,7 @@ pub async fn calls_can_be_dropped_at_any_time(place: Place) {
             proxy.cut();
         }
     }
-    // What is dropped before it could be sent never is.
+    // A call that is dropped before it could be sent is never sent.
     let before = other.get("/a").await.unwrap().1.version;
     proxy.set_open(false);
     proxy.cut();
@@ -193,7 +193,7 @@ pub async fn credentials_are_sent_again(place: Place) {
 pub async fn a_session_can_be_taken_over(place: Place) {
     let (proxy, client, _other) = behind_proxy(&place).await;
     client.create("/mine", "").mode(Mode::Ephemeral).await.unwrap();
-    // The first one must not come back and take it again.
+    // The first client must not reconnect and take the session back.
     proxy.set_open(false);
     let heir = place.builder().resume(client.identity()).connect().await.unwrap();
     assert_eq!(heir.identity().session_id, client.identity().session_id);
@@ -215,7 +215,7 @@ pub async fn a_client_that_is_gone_closes_its_session(place: Place) {
     let mut watch = client.watch("/").await.unwrap();
     drop(client);
     assert_eq!(gone.next().await.unwrap().kind, EventKind::Deleted);
-    // Events before the end, then the end.
+    // Drain the remaining events until the stream ends.
     while watch.next().await.is_some() {}
     other.close().await;
 }
@@ -232,7 +232,7 @@ pub async fn cuts_lose_and_double_nothing(place: Place) {
             })
             .collect();
         let mut calls = calls.into_iter();
-        // Somewhere in the middle of the answers.
+        // Cut partway through the responses.
         for (tag, call) in calls.by_ref().take(round * 2) {
             outcomes.insert(tag, call.await);
         }
@@ -241,7 +241,8 @@ pub async fn cuts_lose_and_double_nothing(place: Place) {
             outcomes.insert(tag, call.await);
         }
     }
-    // What was cut off may still be on its way, until the session is held by a new connection.
+    // Writes from a cut connection may still be applied until the session moves to a new
+    // connection.
     client.sync("/").await.unwrap();
     let mut done: BTreeMap<Bytes, usize> = BTreeMap::new();
     for name in other.children("/").await.unwrap() {

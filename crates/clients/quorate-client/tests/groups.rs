@@ -1,4 +1,4 @@
-//! Groups: who is in them, and who has a name.
+//! Groups: membership, and the ownership of names.
 
 use crate::Place;
 use crate::proxy::Proxy;

@@ -1,4 +1,4 @@
-//! Locks: who comes when, what is lost when, and what stays behind.
+//! Locks: the order of acquisition, the detection of loss, and cleanup.
 
 use crate::Place;
 use crate::proxy::Proxy;
@@ -80,7 +80,7 @@ pub async fn guarded_writes_need_the_lock(place: Place) {
     other.close().await;
 }
 
-/// A client that is cut off knows that its lock is lost before anybody else can have it.
+/// A disconnected client learns that its lock is lost before any other client can acquire it.
 pub async fn a_lock_is_doubtful_before_it_is_lost(place: Place) {
     let proxy = Proxy::start(&place.hosts).await;
     let builder = place.builder_at(&proxy.address()).session_timeout(Duration::from_secs(2));
@@ -103,8 +103,9 @@ pub async fn a_lock_is_doubtful_before_it_is_lost(place: Place) {
     other.close().await;
 }
 
-/// The node is created, and the answer never comes. The one who asked goes on waiting, or gives up:
-/// only once the node is there, since a busy machine may take longer than any fixed time.
+/// The znode is created, but the response is lost. The caller then keeps waiting or cancels. It
+/// cancels only once the znode exists, because on a busy machine that can take longer than any
+/// fixed delay.
 pub async fn a_lost_reply_leaves_no_second_place(place: Place) {
     let proxy = Proxy::start(&place.hosts).await;
     let client = place.builder_at(&proxy.address()).connect().await.unwrap();
@@ -145,7 +146,7 @@ pub async fn deleted_nodes_are_told_and_foreign_ones_ignored(place: Place) {
         while nodes.len() < 2 {
             nodes = lock.contenders().await.unwrap();
         }
-        // The last one first, or it would have its turn.
+        // Delete the waiter first, or it would acquire the lock.
         for node in nodes.iter().rev() {
             client.delete(&node.path, None).await.unwrap();
         }
@@ -179,7 +180,7 @@ pub async fn missing_rights_are_told(place: Place) {
     owner.close().await;
 }
 
-/// Everybody adds one to a counter, reads and writes apart.
+/// Each client increments a counter, with a separate read and write.
 pub async fn a_crowd_loses_no_step(place: Place) {
     const EACH: usize = 20;
     let base = place.client().await;
@@ -215,7 +216,7 @@ async fn add_one(client: &Client) -> Result<(), Error> {
     guard.release().await
 }
 
-/// Each names the locks in an order of its own, and all write to the same node.
+/// Each client lists the locks in a different order, and all write to the same znode.
 pub async fn several_locks_are_taken_without_a_circle(place: Place) {
     const EACH: usize = 10;
     let base = place.client().await;

@@ -1,4 +1,4 @@
-//! Logins by SASL, on servers that have them and on one that has not.
+//! SASL authentication, against servers with and without SASL configured.
 
 use crate::proxy::Proxy;
 use crate::run_test;

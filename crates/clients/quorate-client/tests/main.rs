@@ -1,8 +1,9 @@
-//! One suite for every server: what passes on the reference must pass on ours.
+//! One conformance suite for all servers: every scenario that passes on ZooKeeper must pass on
+//! Quorate.
 //!
-//! Every scenario has a chroot of its own, so that they disturb nobody on a server that is shared.
+//! Each scenario has its own chroot, so that it does not disturb other users of a shared server.
 
-// Helpers of tests may panic as tests do.
+// Test helpers may panic, as tests do.
 #![allow(clippy::unwrap_used, missing_docs, unreachable_pub)]
 
 mod barriers;
@@ -29,13 +30,13 @@ use servers::Server;
 use std::pin::Pin;
 use std::time::Duration;
 
-/// Longest scenario, on a machine that is busy with other things.
+/// The time limit of a scenario, allowing for a busy machine.
 const SCENARIO_TIME_MAX: Duration = Duration::from_secs(60);
 
-/// What a scenario has: the servers, and a root of its own.
+/// The environment of a scenario: the servers, and its own root znode.
 #[derive(Clone)]
 struct Place {
-    /// Without a chroot.
+    /// The connect string, without a chroot.
     hosts: String,
     root: String,
     /// Whether the suite started the servers, and so knows their configuration.
@@ -48,7 +49,7 @@ impl Place {
         self.builder_at(&self.hosts)
     }
 
-    /// The same root through other addresses.
+    /// A builder with the same root, but different server addresses.
     fn builder_at(&self, hosts: &str) -> quorate_client::Builder {
         let builder = Client::builder(&format!("{hosts}{}", self.root));
         let builder = builder.session_timeout(Duration::from_secs(8));
@@ -65,7 +66,7 @@ impl Place {
 
 type Scenario = fn(Place) -> Pin<Box<dyn Future<Output = ()>>>;
 
-/// Names scenarios once: the function is its name.
+/// Builds the table of scenarios, each named after its function.
 macro_rules! scenarios {
     ($($module:ident::$name:ident,)*) => {
         &[$((stringify!($name), |place| Box::pin($module::$name(place)))),*]
@@ -126,7 +127,7 @@ const SCENARIOS: &[(&str, Scenario)] = scenarios![
     semaphores::leases_are_shared_up_to_the_size,
 ];
 
-/// Scenarios in which it matters how bytes travel. Over TLS these are enough.
+/// The scenarios that depend on the transport. Only these are run over TLS.
 const OF_TRANSPORT: [&str; 5] = [
     "sizes_are_kept_within_bounds",
     "a_thousand_calls_are_answered_in_order",
@@ -140,8 +141,8 @@ async fn conform(server: Server) {
     conform_with(&Place { hosts, root: String::new(), is_ours, tls: None }).await;
 }
 
-/// Runs all scenarios, each below a root of its own. `QUORATE_TEST_SCENARIO` chooses those whose
-/// names contain it.
+/// Runs all scenarios, each under its own root. `QUORATE_TEST_SCENARIO` selects the scenarios whose
+/// names contain its value.
 async fn conform_with(place: &Place) {
     let only = std::env::var("QUORATE_TEST_SCENARIO").unwrap_or_default();
     for (name, scenario) in SCENARIOS.iter().filter(|(name, _)| name.contains(&only)) {
@@ -161,7 +162,7 @@ async fn conform_with(place: &Place) {
     }
 }
 
-/// Deletes a node and all below it, whoever else deletes there.
+/// Deletes a znode and its descendants, tolerating concurrent deletions.
 async fn remove(client: &Client, path: &str) {
     for name in client.children(path).await.unwrap_or_default() {
         Box::pin(remove(client, &format!("{path}/{name}"))).await;
@@ -203,7 +204,7 @@ fn quorate_conforms() {
 
 #[tokio::test]
 async fn a_client_without_a_server_queues_then_says_that_it_is_closed() {
-    // A port that was free a moment ago, and that nobody listens on.
+    // A port that was free a moment ago, and has no listener.
     let port = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
     let client = Client::builder(&format!("127.0.0.1:{port}")).outstanding_max(2).start().unwrap();
     let first = client.get("/a");

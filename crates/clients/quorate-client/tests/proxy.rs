@@ -1,4 +1,4 @@
-//! A TCP proxy that cuts connections, refuses them, or holds the answers back.
+//! A TCP proxy that can cut connections, refuse them, or hold back responses.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -7,7 +7,7 @@ use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
-/// A proxy on a loopback port of its own. It ends when it is dropped.
+/// A proxy on its own loopback port. It stops when it is dropped.
 pub struct Proxy {
     address: SocketAddr,
     control: Arc<Control>,
@@ -15,11 +15,11 @@ pub struct Proxy {
 }
 
 struct Control {
-    /// Counts the cuts: a connection lives until the next.
+    /// The number of cuts. A connection lasts until the next cut.
     cuts: watch::Sender<u64>,
-    /// Whether new connections are taken.
+    /// Whether new connections are accepted.
     open: watch::Sender<bool>,
-    /// Whether answers pass.
+    /// Whether responses are forwarded.
     answers: watch::Sender<bool>,
 }
 
@@ -36,7 +36,7 @@ impl Proxy {
         Proxy { address, control, accepting }
     }
 
-    /// Where clients connect to.
+    /// The address that clients connect to.
     pub fn address(&self) -> String {
         self.address.to_string()
     }
@@ -46,12 +46,12 @@ impl Proxy {
         self.control.cuts.send_modify(|cuts| *cuts += 1);
     }
 
-    /// Takes new connections, or closes them at once.
+    /// Sets whether new connections are accepted or closed immediately.
     pub fn set_open(&self, open: bool) {
         self.control.open.send_replace(open);
     }
 
-    /// Lets answers pass, or holds them back until a cut loses them.
+    /// Sets whether responses are forwarded or held back. A cut discards held responses.
     pub fn set_answers(&self, pass: bool) {
         self.control.answers.send_replace(pass);
     }
@@ -85,15 +85,16 @@ async fn accept(listener: TcpListener, target: String, control: Arc<Control>) {
     }
 }
 
-/// Holds the answers of one connection back.
+/// Holds back the responses of one connection.
 struct Gate {
     answers: watch::Receiver<bool>,
     cuts: watch::Receiver<u64>,
 }
 
 impl Gate {
-    /// Waits until answers may pass, and says whether these still do: a cut loses what was held back,
-    /// also when the gate opens right after it and this thread sees both at once.
+    /// Waits until responses may pass, and returns whether the held ones are still to be forwarded.
+    /// A cut discards them, even if the gate opens right afterwards and this task sees both changes
+    /// at once.
     async fn passes(&mut self) -> bool {
         self.answers.wait_for(|pass| *pass).await.is_ok()
             && self.cuts.has_changed().is_ok_and(|is_cut| !is_cut)

@@ -1,4 +1,4 @@
-//! Queues: in which order items come, and what becomes of them.
+//! Queues: the order of items, and their redelivery and confirmation.
 
 use crate::Place;
 use crate::proxy::Proxy;
@@ -39,13 +39,13 @@ pub async fn items_come_in_order_and_come_back(place: Place) {
     one.create("/a/Curator/queue-x", "no item").await.unwrap();
     let refused = one.queue("/a/Curator").take().await.unwrap_err();
     assert!(matches!(&refused, Error::Unfit { path, .. } if path == "/a/Curator/queue-x"));
-    // Nothing was left beside the items.
+    // No lock or mark znodes are left behind.
     while !one.children("/a/Curator-taken").await.unwrap().is_empty() {}
     one.close().await;
     two.close().await;
 }
 
-/// The taker is cut off, and a reply to somebody who puts is lost.
+/// A producer's reply is lost, and then the consumer is disconnected.
 pub async fn an_item_survives_its_taker(place: Place) {
     let proxy = Proxy::start(&place.hosts).await;
     let builder = place.builder_at(&proxy.address()).session_timeout(Duration::from_secs(2));
@@ -76,7 +76,7 @@ pub async fn an_item_survives_its_taker(place: Place) {
     other.close().await;
 }
 
-/// Nobody gets an item of somebody else, and nobody is left out.
+/// Every item is processed by exactly one consumer.
 pub async fn many_takers_share_a_queue(place: Place) {
     const ITEMS: usize = 300;
     let base = place.client().await;
@@ -105,7 +105,8 @@ pub async fn many_takers_share_a_queue(place: Place) {
 
 async fn work(client: Client) -> Vec<usize> {
     let (queue, mut done) = (client.queue("/q"), Vec::new());
-    // A busy machine may have nobody served for a while: only an empty queue ends the work.
+    // On a busy machine a take may time out although items remain, so only an empty queue ends the
+    // work.
     while !client.children("/q").await.unwrap().is_empty() {
         while let Some(taken) = queue.take_within(Duration::from_millis(300)).await.unwrap() {
             done.push(std::str::from_utf8(taken.data()).unwrap().parse().unwrap());

@@ -1,4 +1,4 @@
-//! Connections by TLS, and what is said of those that cannot be made.
+//! TLS connections, and the error messages for those that fail.
 
 use crate::servers::{Server, free_port, quorate_serve};
 use crate::{Place, conform_with, run_test};
@@ -9,7 +9,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// An authority, and the stores of a server and a client that it has signed.
+/// A CA, and the server and client key stores that it has signed.
 pub struct Keys {
     directory: tempfile::TempDir,
 }
@@ -60,7 +60,7 @@ impl Keys {
     }
 }
 
-/// Time for some attempts to connect.
+/// Enough time for a few connection attempts.
 const QUICK: Duration = Duration::from_secs(2);
 
 async fn refusal(hosts: &str, options: Options) -> String {
@@ -71,7 +71,8 @@ async fn refusal(hosts: &str, options: Options) -> String {
     }
 }
 
-/// What depends on the transport, over TLS, and each way in which a connection is refused.
+/// Checks each way in which a TLS connection fails, then runs the transport-dependent scenarios
+/// over TLS.
 async fn goes_by_tls(server: Server, secure: u16, keys: &Keys) {
     let hosts = format!("127.0.0.1:{secure}");
     let others = Keys::new();
@@ -82,7 +83,7 @@ async fn goes_by_tls(server: Server, secure: u16, keys: &Keys) {
     assert!(text.contains("in the server's certificate"), "{text}");
     let text = refusal(&server.hosts, keys.options()).await;
     assert!(text.contains("secureClientPort"), "{text}");
-    // Of two servers one does not answer, and the other cannot be the one that was meant.
+    // One of two servers is unreachable, and the other is a plaintext port.
     let two = format!("{},127.0.0.1:{}", server.hosts, free_port());
     let builder = Client::builder(&two).tls(keys.options()).connect_timeout(QUICK);
     let text = builder.connect().await.unwrap_err().to_string();

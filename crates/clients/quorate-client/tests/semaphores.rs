@@ -1,4 +1,4 @@
-//! Semaphores: how many hold leases, who comes when, and what stays behind.
+//! Semaphores: the limit on leases, the order of acquisition, and cleanup.
 
 use crate::Place;
 use quorate_client::{Error, Layout, Transaction};
@@ -19,7 +19,7 @@ pub async fn leases_are_shared_up_to_the_size(place: Place) {
         let refused = semaphore.take_many(4).await.unwrap_err();
         assert!(matches!(refused, Error::InvalidArgument(_)));
 
-        // Two leases are needed, and one comes back after the other.
+        // The waiter needs two leases, which are released one after the other.
         let (both, ()) = tokio::join!(other.take_many(2), async {
             while semaphore.contenders().await.unwrap().len() < 4 {}
             let contenders = semaphore.contenders().await.unwrap();

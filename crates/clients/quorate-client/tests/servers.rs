@@ -1,4 +1,4 @@
-//! Servers to test against: named by the environment, or started in directories of their own.
+//! The servers to test against: named by the environment, or started in temporary directories.
 
 use quorate_client::Client;
 use std::net::TcpListener;
@@ -36,15 +36,16 @@ impl Server {
         Server::start(quorate_serve()).await
     }
 
-    /// Member 1 of an ensemble of Debian's ZooKeeper that has so many members; the others never
-    /// start, so that one of three has no quorum. It serves reads then, and may be reconfigured.
+    /// Member 1 of an ensemble of Debian's ZooKeeper with this many members. The other members
+    /// never start, so one of three has no quorum and only serves reads. Reconfiguration is
+    /// enabled.
     pub async fn member_of(members: usize) -> Server {
         let mut command = zookeeper("3.8");
         command.env("SERVER_JVMFLAGS", "-Dreadonlymode.enabled=true");
         Server::start_with(command, &member_lines(members)).await
     }
 
-    /// The same of Quorate.
+    /// Like `member_of`, but with Quorate.
     pub async fn own_member_of(members: usize) -> Server {
         let mut lines = member_lines(members);
         lines.push("readonlymode.enabled=true".to_owned());
@@ -89,7 +90,7 @@ impl Server {
         server
     }
 
-    /// Whether it was started here.
+    /// Whether the suite started this server.
     pub fn is_ours(&self) -> bool {
         self.process.is_some()
     }
@@ -113,7 +114,7 @@ pub fn free_port() -> u16 {
     TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port()
 }
 
-/// Where a member is reached by the others: ports for the quorum and for elections.
+/// A member's peer address, with its quorum and election ports.
 pub fn member_address() -> String {
     format!("127.0.0.1:{}:{}", free_port(), free_port())
 }
@@ -122,7 +123,7 @@ fn member_lines(members: usize) -> Vec<String> {
     let mut lines: Vec<String> = ["initLimit=5", "syncLimit=5", "standaloneEnabled=false"]
         .into_iter()
         .chain(["reconfigEnabled=true", "skipACL=yes"])
-        // Without a quorum Java's servers can make only local sessions.
+        // Without a quorum, ZooKeeper servers can create only local sessions.
         .chain(["localSessionsEnabled=true", "localSessionsUpgradingEnabled=true"])
         .map(str::to_owned)
         .collect();

@@ -7,10 +7,10 @@ use std::sync::{Arc, Mutex};
 
 const COUNT: usize = 12;
 
-/// For each task who works on it, and with which token the last one has.
+/// For each task, its current owner and the last owner's token.
 type Owners = Arc<Mutex<BTreeMap<String, (Option<&'static str>, i64)>>>;
 
-/// Works on whatever comes, until the session is over.
+/// Works on every task that it gets, until the session ends.
 async fn work(mut share: Share, who: &'static str, owners: Owners) {
     while let Ok(task) = share.next().await {
         let owners = Arc::clone(&owners);
@@ -31,7 +31,7 @@ async fn join(client: &Client, who: &'static str, owners: &Owners) -> tokio::tas
     tokio::spawn(work(share, who, Arc::clone(owners)))
 }
 
-/// Waits until these members have so many tasks.
+/// Waits until these members have the given numbers of tasks.
 async fn until(owners: &Owners, shares: &[(&str, usize)]) {
     let has = |who: &str, count: usize| {
         owners.lock().unwrap().values().filter(|(owner, _)| *owner == Some(who)).count() == count
@@ -51,12 +51,12 @@ pub async fn each_task_has_one_owner_and_all_are_done(place: Place) {
     let third = join(&three, "three", &owners).await;
     until(&owners, &[("one", 4), ("two", 4), ("three", 4)]).await;
 
-    // One is deleted by a person, comes back by itself, and has its tasks again.
+    // An operator deletes a member's znode. The member rejoins and gets its tasks back.
     three.delete("/tasks/members/one", None).await.unwrap();
     while three.exists("/tasks/members/one").await.unwrap().is_none() {}
     until(&owners, &[("one", 4), ("two", 4), ("three", 4)]).await;
 
-    // One leaves, and the session of another one ends.
+    // One member leaves, and the session of another ends.
     first.abort();
     two.close().await;
     until(&owners, &[("one", 0), ("two", 0), ("three", COUNT)]).await;

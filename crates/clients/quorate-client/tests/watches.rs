@@ -1,4 +1,4 @@
-//! Watches while the connection stands.
+//! Watches on a stable connection.
 
 use crate::Place;
 use quorate_client::{Error, ErrorCode, EventKind, Watch, WatcherType};
@@ -31,7 +31,7 @@ pub async fn one_shot_watches_tell_once(place: Place) {
     other.delete("/a", None).await.unwrap();
     assert_eq!(next(&mut child).await, told(EventKind::Deleted, "/a"));
     assert_eq!(next(&mut changed).await, None);
-    // A read that fails sets nothing.
+    // A read that fails sets no watch.
     assert!(matches!(client.get_watched("/a").await, Err(Error::NoNode)));
     client.close().await;
     other.close().await;
@@ -40,7 +40,7 @@ pub async fn one_shot_watches_tell_once(place: Place) {
 pub async fn lasting_watches_go_on(place: Place) {
     let (client, other) = (place.client().await, place.client().await);
     let mut node = client.watch("/a").await.unwrap();
-    // Servers before 3.9 mix up the two kinds if one connection sets both on one path.
+    // Servers before ZooKeeper 3.9 mix up the two kinds if one connection sets both on one path.
     let third = place.client().await;
     let mut tree = third.watch_recursive("/a").await.unwrap();
     other.create("/a", "").await.unwrap();
@@ -89,7 +89,7 @@ pub async fn watches_are_shared_and_removed(place: Place) {
     other.create("/a/b", "").await.unwrap();
     assert_eq!(next(&mut child).await, told(EventKind::ChildrenChanged, "/a"));
 
-    // Dropping a stream takes the watch off, too; a new one on the same path is not disturbed.
+    // Dropping a stream also removes the watch, without affecting a new watch on the same path.
     drop(client.watch("/a").await.unwrap());
     let mut kept = client.watch("/a").await.unwrap();
     drop(client.watch("/a"));
@@ -103,7 +103,7 @@ pub async fn a_slow_consumer_is_told_that_it_lags(place: Place) {
     let client = place.builder().watch_buffer(3).connect().await.unwrap();
     client.create("/a", "").await.unwrap();
     let mut watch = client.watch("/a").await.unwrap();
-    // The event of a change comes before the answer of the write.
+    // The event of a change arrives before the response to the write.
     for i in 0..10 {
         client.set("/a", i.to_string(), None).await.unwrap();
     }

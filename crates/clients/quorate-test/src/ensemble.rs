@@ -1,11 +1,11 @@
-//! Three servers that agree.
+//! An ensemble of three servers.
 
 use crate::Server;
 use std::io;
 use std::net::Ipv4Addr;
 use std::sync::atomic::{AtomicU8, Ordering};
 
-/// Three members. Two of them are a quorum: without it nobody is served.
+/// An ensemble of three members. Two form a quorum; without a quorum no client is served.
 #[derive(Debug)]
 pub struct Ensemble {
     members: Vec<Server>,
@@ -13,7 +13,7 @@ pub struct Ensemble {
 }
 
 impl Ensemble {
-    /// Starts three members. They need a moment until they have a leader; clients wait for it.
+    /// Starts three members. They need a moment to elect a leader, and clients wait for that.
     ///
     /// # Errors
     /// As [`Server::start`].
@@ -22,7 +22,7 @@ impl Ensemble {
         let timing = timing.map(|(key, value)| (key.to_owned(), value.to_owned()));
         let members = (1..=3).map(|id| Server::new(timing.to_vec(), Some(id)));
         let mut members = members.collect::<io::Result<Vec<Server>>>()?;
-        // An address for each, so that the ports can be the same.
+        // Each member has its own IP address, so that all can use the same ports.
         let places: Vec<Ipv4Addr> = members.iter().map(|_| place()).collect();
         for member in &mut members {
             for (id, ip) in (1..).zip(&places) {
@@ -40,7 +40,7 @@ impl Ensemble {
         &self.address
     }
 
-    /// One of the members, from 0.
+    /// The member with this index, starting at 0.
     #[must_use]
     pub fn member(&self, index: usize) -> &Server {
         &self.members[index]
@@ -51,7 +51,7 @@ impl Ensemble {
         self.members[index].stop();
     }
 
-    /// Starts a member again, on its data.
+    /// Restarts a member with its existing data.
     ///
     /// # Errors
     /// As [`Server::start_again`].
@@ -60,7 +60,8 @@ impl Ensemble {
     }
 }
 
-/// An address of loopback that no other member of this process has, and hardly one of another.
+/// A loopback address that is unique within this process, and unlikely to be used by another
+/// process.
 fn place() -> Ipv4Addr {
     static GIVEN: AtomicU8 = AtomicU8::new(1);
     let [.., high, low] = std::process::id().to_be_bytes();

@@ -1,4 +1,4 @@
-//! A ZooKeeper server for tests, in the process of the test, with faults on demand.
+//! An in-process ZooKeeper-compatible server for tests, with fault injection.
 //!
 //! ```
 //! use quorate_client::{Client, Error};
@@ -15,8 +15,9 @@
 //! # }
 //! ```
 //!
-//! Clients reach a server through a [`Network`] of its own, which can fail in every way that
-//! matters. Nothing here needs a runtime, and everything may be called within one.
+//! Clients reach each server through its own [`Network`], which can cut or refuse connections, and
+//! delay, hold back or lose responses. No function in this crate needs an async runtime, and all
+//! may be called within one.
 
 mod ensemble;
 mod network;

@@ -1,4 +1,4 @@
-//! The network between clients and a server: a proxy on a port of its own, which fails on demand.
+//! The network between clients and a server: a proxy on its own port that injects faults on demand.
 
 use std::io;
 use std::net::SocketAddr;
@@ -12,10 +12,10 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::watch;
 
-/// The network before a server.
+/// The network in front of a server.
 #[derive(Debug)]
 pub struct Network {
-    /// `None` only while this value is dropped.
+    /// `None` only while this value is being dropped.
     runtime: Option<Runtime>,
     address: SocketAddr,
     state: Arc<State>,
@@ -23,11 +23,11 @@ pub struct Network {
 
 #[derive(Debug)]
 struct State {
-    /// Counts the cuts: a connection lives until the next.
+    /// The number of cuts. A connection lasts until the next cut.
     cuts: watch::Sender<u64>,
     server: watch::Sender<Option<SocketAddr>>,
     is_closed: AtomicBool,
-    /// Whether answers pass.
+    /// Whether responses are forwarded.
     answers: watch::Sender<bool>,
     loses_next: AtomicBool,
     delay: watch::Sender<Duration>,
@@ -63,7 +63,7 @@ impl Network {
         self.cut();
     }
 
-    /// Cuts all connections. Clients may connect again at once.
+    /// Cuts all connections. Clients may reconnect immediately.
     pub fn cut(&self) {
         self.state.cuts.send_modify(|cuts| *cuts += 1);
     }
@@ -73,23 +73,26 @@ impl Network {
         self.state.is_closed.store(refuses, Ordering::Release);
     }
 
-    /// Holds back everything that the server sends, or lets it go on. The server gets all requests.
+    /// Holds back everything that the server sends, or releases it. The server still receives all
+    /// requests.
     pub fn hold_answers(&self, holds: bool) {
         self.state.answers.send_replace(!holds);
     }
 
-    /// Cuts a connection when the server answers its next request: the request is done, and its
-    /// client does not know. This is how locks are lost, and orders placed twice.
+    /// Cuts a connection when the server responds to its next request. The request is applied, but
+    /// the client does not learn that. This is the fault that causes lost locks and duplicate
+    /// orders.
     pub fn lose_next_answer(&self) {
         self.state.loses_next.store(true, Ordering::Release);
     }
 
-    /// Makes everything that the server sends take so much longer.
+    /// Delays every frame that the server sends by this time.
     pub fn delay(&self, time: Duration) {
         self.state.delay.send_replace(time);
     }
 
-    /// Runs something beside the caller, who may be in a runtime, and waits for it.
+    /// Runs a future on the network's own runtime, and blocks until it completes. The caller may
+    /// itself be within a runtime.
     pub(crate) fn wait_for<T: Send + 'static>(
         &self,
         work: impl Future<Output = T> + Send + 'static,
@@ -104,7 +107,7 @@ impl Network {
 
 impl Drop for Network {
     fn drop(&mut self) {
-        // Waiting for its threads is not allowed within another runtime.
+        // Blocking on the runtime's threads is not allowed within another runtime.
         if let Some(runtime) = self.runtime.take() {
             runtime.shutdown_background();
         }
@@ -129,19 +132,19 @@ async fn carry(
     state: Arc<State>,
 ) {
     let Ok(server) = TcpStream::connect(server).await else { return };
-    // Small packets wait for nobody, as without this network.
+    // Disable Nagle's algorithm, so that the proxy does not delay small packets.
     let _ = (client.set_nodelay(true), server.set_nodelay(true));
     let (mut from_client, to_client) = client.into_split();
     let (from_server, mut to_server) = server.into_split();
     tokio::select! {
-        biased; // a cut loses answers that were held back, also if they may pass right after
+        biased; // a cut discards held responses, even if they are released right after
         _ = cuts.changed() => {}
         _ = tokio::io::copy(&mut from_client, &mut to_server) => {}
         _ = answer(from_server, to_client, &state) => {}
     }
 }
 
-/// Passes on what the server sends, a frame at a time.
+/// Forwards the server's frames, one at a time.
 async fn answer(
     mut server: OwnedReadHalf,
     mut client: OwnedWriteHalf,
@@ -155,7 +158,7 @@ async fn answer(
         frame.clear();
         frame.extend_from_slice(&length.to_be_bytes());
         (&mut server).take(length.into()).read_to_end(&mut frame).await?;
-        // The first frame opens the session. Events and answers to pings have negative numbers.
+        // The first frame is the connect response. Events and ping responses have negative xids.
         let number = frame.get(4..8).and_then(|bytes| bytes.first_chunk::<4>());
         let is_answer = !is_first && number.is_some_and(|bytes| i32::from_be_bytes(*bytes) > 0);
         if is_answer && state.loses_next.swap(false, Ordering::AcqRel) {

@@ -1,4 +1,4 @@
-//! A server alone.
+//! A standalone server.
 
 use crate::Network;
 use config::Sources;
@@ -20,18 +20,18 @@ pub struct Server {
 }
 
 impl Server {
-    /// Starts a server on a free port of loopback.
+    /// Starts a server on a free loopback port.
     ///
     /// # Errors
-    /// If there is no port or no folder for it.
+    /// If no port can be bound, or no temporary directory can be created.
     pub fn start() -> io::Result<Server> {
         Server::with(&[])
     }
 
-    /// Starts a server with these settings of a `zoo.cfg`.
+    /// Starts a server with these `zoo.cfg` settings.
     ///
     /// # Errors
-    /// As [`Server::start`], and if a setting cannot be used.
+    /// As [`Server::start`], and if a setting is not valid.
     pub fn with(settings: &[(&str, &str)]) -> io::Result<Server> {
         let defaults = [("tickTime", "50"), ("maxSessionTimeout", "60000")];
         let settings = defaults.iter().chain(settings);
@@ -41,7 +41,7 @@ impl Server {
         Ok(server)
     }
 
-    /// A server that does not run yet.
+    /// A server that has not been started yet.
     pub(crate) fn new(settings: Vec<(String, String)>, id: Option<u64>) -> io::Result<Server> {
         let network = Network::start()?;
         let address = network.address().to_string();
@@ -52,7 +52,7 @@ impl Server {
         self.settings.push((key.to_owned(), value));
     }
 
-    /// Where clients connect to, as a connect string. It stays the same after a restart.
+    /// The connect string for clients. It stays the same across restarts.
     #[must_use]
     pub fn address(&self) -> &str {
         &self.address
@@ -64,12 +64,12 @@ impl Server {
         &self.network
     }
 
-    /// Ends a session, as a server does when it has not heard its client for the session time-out.
-    /// Its ephemeral nodes are gone when this returns, and its client learns of it at its next
-    /// connection, which begins at once.
+    /// Expires a session, as a server does after the session timeout. The session's ephemeral
+    /// znodes are deleted when this returns. Its client reconnects immediately, and then learns of
+    /// the expiry.
     ///
     /// # Errors
-    /// If the server does not run.
+    /// If the server is not running.
     pub fn expire(&self, session: Identity) -> io::Result<()> {
         let running = self.running.as_ref().ok_or(io::ErrorKind::NotConnected)?;
         let address = loopback(running.address());
@@ -77,7 +77,7 @@ impl Server {
             let client = Client::builder(&address).resume(session).connect().await;
             match client {
                 Ok(client) => client.close().await,
-                // It was over already.
+                // The session had already ended.
                 Err(quorate_client::Error::SessionExpired) => {}
                 Err(error) => return Err(io::Error::other(error)),
             }
@@ -85,18 +85,18 @@ impl Server {
         })?
     }
 
-    /// Moves the server's time forward. Nodes whose time to live is over are deleted, and so are empty
-    /// containers; sessions without a connection end. Connected clients keep theirs.
+    /// Advances the server's clock. The server deletes expired TTL znodes and empty containers, and
+    /// expires sessions that have no connection. Connected clients keep their sessions.
     ///
     /// # Errors
-    /// If the server does not run.
+    /// If the server is not running.
     pub fn skip(&self, time: Duration) -> io::Result<()> {
         let running = self.running.as_ref().ok_or(io::ErrorKind::NotConnected)?;
         running.skip_time(time);
         Ok(())
     }
 
-    /// Stops the server. What it has acknowledged stays.
+    /// Stops the server. All acknowledged writes are kept.
     pub fn stop(&mut self) {
         if let Some(running) = self.running.take() {
             self.network.lead_to(None);
@@ -104,10 +104,10 @@ impl Server {
         }
     }
 
-    /// Starts the server again after [`Server::stop`], on the same data.
+    /// Restarts the server after [`Server::stop`], with the same data.
     ///
     /// # Errors
-    /// If a setting cannot be used.
+    /// If a setting is not valid.
     pub fn start_again(&mut self) -> io::Result<()> {
         self.stop();
         let folder = self.folder.path().to_string_lossy().into_owned();
@@ -147,7 +147,7 @@ impl fmt::Debug for Server {
     }
 }
 
-/// The address by which a server on this machine is reached.
+/// The loopback address of a server on this machine.
 fn loopback(address: SocketAddr) -> String {
     format!("127.0.0.1:{}", address.port())
 }

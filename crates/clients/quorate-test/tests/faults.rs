@@ -1,6 +1,6 @@
 //! Every fault, as a client sees it.
 
-// Helpers of tests may panic as tests do.
+// Test helpers may panic, as tests do.
 #![allow(clippy::unwrap_used, missing_docs)]
 
 use quorate_client::{Client, Error, Mode, State};
@@ -34,7 +34,7 @@ async fn time_passes_at_once() {
     server.skip(Duration::from_hours(2)).unwrap();
     while client.exists("/old").await.unwrap().is_some() {}
     assert!(client.exists("/mine").await.unwrap().is_some(), "it was connected all the time");
-    // The server notices in its own time that the connection is gone.
+    // The server may take a moment to detect that the connection is closed.
     while client.subscribe().borrow().state != State::Expired {
         server.network().refuse(true);
         server.network().cut();
@@ -104,7 +104,7 @@ async fn an_ensemble_serves_as_long_as_it_has_a_quorum() {
     while client.create("/c", "").await.is_err_and(|error| error != Error::NodeExists) {}
 }
 
-/// The connection may be the one to the member that was stopped.
+/// Tolerates an unknown outcome: the client may have been connected to the stopped member.
 fn unknown(error: Error) -> Result<quorate_client::Stat, Error> {
     if error == Error::OutcomeUnknown { Ok(quorate_client::Stat::default()) } else { Err(error) }
 }

@@ -1,4 +1,4 @@
-//! Barriers: a node that keeps everybody back while it is there.
+//! Barriers: a znode that blocks all waiting clients for as long as it exists.
 
 use super::flow::{Flow, Link};
 use super::{News, Recipe};
@@ -6,20 +6,20 @@ use crate::{ANY_VERSION, Error, Mode, Op, Request};
 use bytes::Bytes;
 use wire::{Acl, ErrorCode};
 
-/// The node of a barrier.
+/// The znode of a barrier.
 #[derive(Clone, Debug)]
 pub struct Barrier {
     /// Its path.
     pub path: String,
-    /// The access list of the nodes that are created.
+    /// The ACL of the znodes that are created.
     pub acl: Vec<Acl>,
 }
 
-/// The watch of the node.
+/// The id of the watch on the barrier znode.
 const NODE: u32 = 0;
 
 impl Barrier {
-    /// The machine that puts the barrier up, if it is not there.
+    /// The recipe that sets the barrier, unless it is already set.
     #[must_use]
     pub fn set(self) -> impl Recipe + 'static {
         Flow::new(|link| async move {
@@ -33,7 +33,7 @@ impl Barrier {
         })
     }
 
-    /// The machine that takes the barrier away, if it is there.
+    /// The recipe that removes the barrier, if it is set.
     #[must_use]
     pub fn remove(self) -> impl Recipe + 'static {
         Flow::new(
@@ -47,7 +47,7 @@ impl Barrier {
             link.read(Request::Sync { path: self.path.clone() }).await?;
             let Some(stat) = link.exists(NODE, self.path.clone()).await? else { return Ok(()) };
             if *first.get_or_insert(stat.czxid) != stat.czxid {
-                // The first try has succeeded, and somebody has put it up again.
+                // An earlier attempt succeeded, and another client has set the barrier again.
                 return Ok(());
             }
             let delete = Op::Delete { path: self.path.clone(), version: ANY_VERSION };
@@ -59,11 +59,11 @@ impl Barrier {
         }
     }
 
-    /// The machine that waits until the barrier is not there.
+    /// The recipe that waits until the barrier znode does not exist.
     #[must_use]
     pub fn wait(self) -> impl Recipe + 'static {
         Flow::new(|link| async move {
-            // Otherwise a server that is behind lets this one pass a barrier that it has not seen.
+            // Without the sync, a lagging server could miss the barrier and let this client pass.
             if let Err(error) = link.read(Request::Sync { path: self.path.clone() }).await {
                 return fail(error);
             }
@@ -98,7 +98,7 @@ mod tests {
         Barrier { path: "/a/b".to_owned(), acl: open() }
     }
 
-    /// The first client puts the barrier up, the second takes it away, and the others wait.
+    /// The first client sets the barrier, the second removes it, and the others wait.
     impl Judge for Closed {
         const PATIENCE: u64 = 10;
 

@@ -1,11 +1,13 @@
-//! A copy of a node, of its children, or of all nodes below it, that follows the tree.
+//! A local copy of a znode, its children or its whole subtree, kept up to date by watches.
 //!
-//! One watch that stays tells every change of all these nodes. Servers before 3.6 do not have it:
-//! there each node has watches of its own, which are set again with each read.
+//! One persistent recursive watch reports every change to these znodes. Servers before ZooKeeper
+//! 3.6 do not support it. With those, each znode has its own one-time watches, which every read
+//! sets again.
 //!
-//! Events say what has changed, not how, so each opens a question. An answer shows all changes whose
-//! events came before it. That gives the order in which the caller is told: a change is held back
-//! while there is a question whose answer may be an older one.
+//! An event names the changed znode but not its new state, so each event queues a read (a
+//! `Question`). A response reflects all changes whose events arrived before it. This determines the
+//! order of notifications: a change is held back while a pending read may still reveal an older
+//! change.
 //!
 //! ```text
 //! Behind -> CatchingUp -> Current
@@ -13,8 +15,8 @@
 //!   |  visited, or every   |  the connection was lost
 //!   '--missed event came---'
 //! ```
-//! What was missed is told at once, when all of it is known. So the copy is never a mixture of what
-//! was before and what is.
+//! Missed changes are reported in one batch, once all of them are known. The copy therefore never
+//! mixes the state before a connection loss with the state after it.
 
 mod questions;
 #[cfg(test)]
@@ -29,14 +31,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use wire::{AddWatchMode, ErrorCode, Stat};
 
-/// Which nodes a cache has.
+/// Which znodes a cache contains.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Depth {
-    /// The node alone.
+    /// Only the znode itself.
     Node,
-    /// The node and its children.
+    /// The znode and its children.
     Children,
-    /// The node and all below it.
+    /// The znode and all its descendants.
     #[default]
     Subtree,
 }
@@ -44,21 +46,22 @@ pub enum Depth {
 /// How a cache learns of changes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Watching {
-    /// By one watch for all nodes, if the server can do that.
+    /// Through one persistent recursive watch, if the server supports it.
     #[default]
     Together,
-    /// By watches of each node, as servers before 3.6 need it.
+    /// Through one-time watches on each znode, as servers before ZooKeeper 3.6 require.
     Apart,
 }
 
-/// A place among all changes: after so many events, and there by the zxid.
+/// A position in the order of all changes: by the number of events received, then by zxid.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct Moment {
     event: u64,
     zxid: i64,
 }
 
-/// The order of changes of one moment: nodes go before those above them, and come after these.
+/// The order of changes within one moment: children are deleted before their parents, and created
+/// after them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Rank {
     Gone(std::cmp::Reverse<usize>),
@@ -67,61 +70,62 @@ enum Rank {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Standing {
-    /// Changes were missed, and not all questions about them are asked.
+    /// Changes were missed, and not all reads that are needed to find them have been issued.
     Behind,
-    /// All changes up to the first moment are told at once, when there is no question left that is
-    /// older than the second. It is later if a node has changed again since.
+    /// All changes up to the first moment are reported in one batch, once no pending read is older
+    /// than the second moment. The second is later than the first if a znode has changed again
+    /// since.
     CatchingUp(Moment, Moment),
     Current,
 }
 
 type State = Option<Arc<CachedNode>>;
 
-/// The machine of a cache.
+/// The state machine of a cache.
 #[derive(Debug)]
 pub struct Cache {
     root: Arc<str>,
-    /// What the paths of the nodes below begin with.
+    /// The path prefix of the root's descendants.
     below: String,
     depth: Depth,
     watching: Watching,
-    /// What the caller was told.
+    /// The znodes as last reported to the caller.
     nodes: Nodes,
     questions: Questions,
-    /// Changes that are known, while earlier ones may not be.
+    /// Known changes that are held back because earlier changes may still be unknown.
     changes: BTreeMap<(Moment, Rank, Arc<str>), State>,
-    /// The same while the copy is not current: the last state of each node.
+    /// The changes found while the copy is not current: the latest state of each znode.
     missed: BTreeMap<Arc<str>, State>,
-    /// The nodes that were not visited yet, while all are visited.
+    /// During a full scan, the znodes that have not been visited yet.
     unseen: Nodes,
     standing: Standing,
-    /// How many events have come.
+    /// The number of events received.
     events: u64,
-    /// The highest zxid in any answer.
+    /// The highest zxid in any response.
     zxid: i64,
     is_watched: bool,
     is_syncing: bool,
     is_connected: bool,
     is_doubtful: bool,
-    /// What the caller knows; `None` before there is a first copy.
+    /// Whether the copy was last reported as current; `None` before the initial load is complete.
     told_current: Option<bool>,
 }
 
-/// The numbers of the requests that are not about one node.
+/// The ids of the requests that do not concern a single znode.
 const WATCH: u32 = u32::MAX;
 const SYNC: u32 = u32::MAX - 1;
-/// How often a node is read again because the answer is older than its event.
+/// How many times a znode is read again when the response is older than the event.
 const STALE_READS_MAX: u32 = 3;
 
 impl Cache {
-    /// A cache of the nodes at this path. The node need not exist.
+    /// A cache of the znodes at this path. The root znode need not exist.
     #[must_use]
     pub fn new(root: &str, depth: Depth, watching: Watching) -> Cache {
         Cache {
             root: root.into(),
             below: below(root),
             depth,
-            // A single node has no use for the events of all others.
+            // A cache of a single znode does not need the events of its descendants.
             watching: if depth == Depth::Node { Watching::Apart } else { watching },
             nodes: Nodes::default(),
             questions: Questions::default(),
@@ -165,7 +169,7 @@ impl Cache {
         }
     }
 
-    /// Compares all nodes with the tree.
+    /// Starts a full scan, which compares all cached znodes with the server's tree.
     fn visit_all(&mut self, out: &mut Vec<Step>) {
         self.events += 1;
         self.questions.clear();
@@ -173,7 +177,7 @@ impl Cache {
         self.missed.clear();
         self.unseen = self.nodes.clone();
         self.standing = Standing::Behind;
-        // The reads behind it show all that was there when the cache began.
+        // Reads after the sync reflect all writes that were committed when the cache started.
         self.sync(out);
         let root = Arc::clone(&self.root);
         self.visit(&root, Moment { event: self.events, zxid: 0 });
@@ -185,7 +189,7 @@ impl Cache {
         }
     }
 
-    /// Asks for a node, and for its data only if that may have changed.
+    /// Queues a read of a znode. Its data is fetched only if it may have changed.
     fn visit(&mut self, path: &Arc<str>, since: Moment) {
         let what = match self.nodes.get(path) {
             Some(node) if self.has_children(path, &node.stat) => What::Children,
@@ -195,7 +199,7 @@ impl Cache {
         self.questions.walk(path, what, since);
     }
 
-    /// Whether the nodes below this one belong to the cache, and there are some.
+    /// Whether this znode has children that belong in the cache.
     fn has_children(&self, path: &str, stat: &Stat) -> bool {
         self.is_listed(path) && stat.num_children > 0
     }
@@ -217,10 +221,10 @@ impl Cache {
             })
     }
 
-    /// An event of the watch for all nodes.
+    /// Handles an event of the recursive watch.
     fn event(&mut self, event: &Event, out: &mut Vec<Step>) {
         if event.kind == EventKind::Removed {
-            // Somebody has removed all watches of this client from the path.
+            // The application has removed all of this client's watches from the path.
             self.is_watched = false;
             self.standing = Standing::Behind;
             return self.begin(out);
@@ -236,7 +240,7 @@ impl Cache {
                 let since = Moment { event: self.events, zxid: 0 };
                 let question = self.questions.open(&path, What::Data, since);
                 question.zxid = question.zxid.max(event.zxid);
-                // Nodes that were created below it come later, so its creation is what counts.
+                // Order the znode by its creation, so that it precedes its new descendants.
                 if event.kind == EventKind::Created || !question.is_new {
                     question.event = self.events;
                 }
@@ -255,7 +259,7 @@ impl Cache {
         }
     }
 
-    /// The watch of one question.
+    /// Handles the one-time watch that read `n` has set.
     fn changed(&mut self, n: u32) {
         let Some(Question { path, what, .. }) = self.questions.watching(n).cloned() else { return };
         let since = Moment { event: self.events, zxid: self.zxid + 1 };
@@ -294,7 +298,7 @@ impl Cache {
         self.zxid = self.zxid.max(stat.mzxid);
         let path = Arc::clone(&question.path);
         self.unseen.remove(&path);
-        // The answer is a part of a large buffer.
+        // Copy the data, so that it does not keep a large receive buffer alive.
         let data = Bytes::copy_from_slice(&data.unwrap_or_default());
         self.questions.weigh(data.len());
         let zxid = match self.nodes.get(&path) {
@@ -339,7 +343,8 @@ impl Cache {
         self.questions.settle(n, self.watching == Watching::Apart);
     }
 
-    /// Whether a node is there. Without a watch for all, only the root is asked for like this.
+    /// Handles the response to an `exists`. Without a recursive watch, only the root is read this
+    /// way.
     fn found(&mut self, n: u32, question: &Question, stat: Option<&Stat>) {
         let Question { path, since, .. } = question;
         match (self.watching, stat) {
@@ -358,7 +363,7 @@ impl Cache {
         self.questions.settle(n, false);
     }
 
-    /// Reads the data of a visited node only if it is another.
+    /// Reads the data of a visited znode only if it differs from the cached version.
     fn compare(&mut self, path: &Arc<str>, stat: &Stat, since: Moment) {
         if self.unseen.get(path).is_some_and(|node| !node.is_same(stat)) {
             self.questions.open(path, What::Data, since);
@@ -374,11 +379,12 @@ impl Cache {
             }
             self.note(Arc::clone(path), *since, *since, None);
         }
-        // With a watch for all, its event says so, or the visit of all nodes ends without this one.
+        // With a recursive watch, an event reports the deletion, or the full scan ends without this
+        // znode.
         self.questions.settle(n, false);
     }
 
-    /// Keeps a change until it is its turn to be told.
+    /// Holds a change back until it can be reported in order.
     fn note(&mut self, path: Arc<str>, since: Moment, moment: Moment, state: State) {
         match &mut self.standing {
             Standing::CatchingUp(upto, until) if moment > *upto => {
@@ -399,7 +405,7 @@ impl Cache {
         self.changes.insert((moment, rank, path), state);
     }
 
-    /// Asks what there is to ask, and tells what there is to tell.
+    /// Sends the queued reads, and reports the changes that are ready.
     fn go_on(&mut self, out: &mut Vec<Step>) {
         while self.is_connected
             && let Some((n, question)) = self.questions.next()
@@ -427,13 +433,13 @@ impl Cache {
         self.tell(changes, out);
     }
 
-    /// Ends the time in which the copy was not current, if everything that was missed is known.
+    /// Makes the copy current again, if all missed changes are known.
     fn catch_up(&mut self, changes: &mut Vec<Change>) {
         if self.standing == Standing::Behind && self.is_connected {
             let upto = match self.watching {
                 Watching::Together if !self.is_watched || self.questions.is_walking() => return,
                 Watching::Together => Moment { event: self.events, zxid: i64::MAX },
-                // Nothing was asked yet.
+                // No request has been sent yet.
                 Watching::Apart if self.events == 0 => return,
                 Watching::Apart if self.is_syncing => return,
                 Watching::Apart => Moment { event: self.events, zxid: self.zxid + 1 },
@@ -450,7 +456,7 @@ impl Cache {
         let missed = std::mem::take(&mut self.missed);
         let (gone, mut there): (Vec<_>, Vec<_>) =
             missed.into_iter().partition(|(_, state)| state.is_none());
-        // Nodes go before those above them, and come after these.
+        // Children are deleted before their parents, and created after them.
         for (path, state) in gone.into_iter().rev() {
             put(&mut self.nodes, path, state, changes);
         }
@@ -490,7 +496,7 @@ impl Cache {
         if !std::mem::replace(&mut self.is_connected, true) {
             match self.watching {
                 Watching::Together if self.is_watched => self.visit_all(out),
-                // The answer to the request that sets the watch goes on.
+                // The response to the pending `addWatch` request starts the scan.
                 Watching::Together => {}
                 Watching::Apart => self.sync(out),
             }
@@ -498,8 +504,9 @@ impl Cache {
     }
 }
 
-/// Changes one node, and adds what has changed. With a node go those below it: nothing else is left of
-/// one that was deleted and created again with its parent.
+/// Updates one znode, and appends the result to `changes`. Deleting a znode also deletes its
+/// descendants: there is no other trace of a znode that was deleted and recreated together with its
+/// parent.
 fn put(nodes: &mut Nodes, path: Arc<str>, new: State, changes: &mut Vec<Change>) {
     let Some(node) = &new else {
         changes.extend(nodes.cut(&path));
@@ -512,7 +519,7 @@ fn put(nodes: &mut Nodes, path: Arc<str>, new: State, changes: &mut Vec<Change>)
 }
 
 fn fail(error: Error, out: &mut Vec<Step>) {
-    // What ends the session is told by `Fact::Ended`.
+    // `Fact::Ended` reports the errors that end the session.
     if !error.ends_session() {
         out.extend([Step::Tell(News::Failed(error.into())), Step::Over]);
     }
@@ -525,7 +532,7 @@ impl Recipe for Cache {
             Fact::Answered(WATCH, outcome) => self.watched(outcome, out),
             Fact::Answered(SYNC, outcome) => {
                 self.is_syncing = false;
-                // A server without a quorum refuses it, and has nothing newer.
+                // A server without a quorum rejects the sync, and has no newer data anyway.
                 if outcome == Err(Error::ConnectionLost) {
                     self.sync(out);
                 }

@@ -1,11 +1,11 @@
-//! A value that is decided once: the first one that somebody proposes holds for all.
+//! A write-once value: the first value that any client proposes is decided for all clients.
 //!
-//! The value is the data of a node whose access list lets everybody read it and nobody change it. A
-//! proposal looks whether the node is there, creates it if not, and looks again when somebody else
-//! was faster or the reply is lost.
+//! The value is the data of a znode whose ACL lets all clients read it and no client change it. A
+//! proposer reads the znode and creates it if it does not exist. It reads again if another client
+//! won the race or the reply was lost.
 //!
-//! Guarantee: the result was the node's data at a moment of the call, and no later call has another
-//! one unless somebody deletes the node.
+//! Guarantee: the result was the znode's data at some point during the call, and later calls return
+//! the same result unless the znode is deleted.
 
 use super::flow::{Flow, Link};
 use super::{Loss, News, Recipe};
@@ -13,21 +13,22 @@ use crate::{Error, Mode, Op, Reply, Request};
 use bytes::Bytes;
 use wire::{Acl, ErrorCode, perms};
 
-/// A proposal for the value of a node.
+/// A proposal for the value of a znode.
 #[derive(Clone, Debug)]
 pub struct Decision {
-    /// The path of the node.
+    /// The path of the znode.
     pub path: String,
-    /// The value, if nobody has decided another one.
+    /// The proposed value. It is decided unless another value already was.
     pub value: Bytes,
 }
 
-/// After so many lost replies without a node the servers count as refusing the value: they close the
-/// connection on a request that is larger than they take, and would do so for ever.
+/// If this many replies are lost and the znode still does not exist, the recipe assumes that the
+/// servers reject the value. A server closes the connection on a request above its size limit, so
+/// retrying would never end.
 const LOST_MAX: u32 = 10;
 
 impl Decision {
-    /// The machine that decides the value, and tells the one that holds.
+    /// The recipe that proposes the value and reports the decided one.
     #[must_use]
     pub fn recipe(self) -> impl Recipe + 'static {
         Flow::new(|link| async move { self.decide(&link).await.unwrap_or_else(News::Failed) })
@@ -62,18 +63,18 @@ impl Decision {
         Ok(News::Left)
     }
 
-    /// The access list and the data of the node, in one round trip; `None` if there is none.
+    /// Reads the ACL and the data of the znode in one round trip; `None` if it does not exist.
     async fn look(&self, link: &Link) -> Result<Option<(Vec<Acl>, Bytes)>, Error> {
         loop {
             let path = || self.path.clone();
             let sync = link.ask(Request::Sync { path: path() });
-            // Data that is read after a list that lets nobody change it is final.
+            // Data that is read after a read-only ACL is final.
             let acl = link.ask(Request::GetAcl { path: path() });
             let data = link.ask(Request::GetData { path: path(), watch: None });
             let (sync, acl, data) = (sync.await, acl.await, data.await);
             match sync.and(acl).and_then(|acl| Ok((acl, data?))) {
                 Ok((Reply::Acl(acl, node), Reply::Data(data, stat))) => {
-                    // Otherwise somebody has replaced the node in between.
+                    // Otherwise the znode was replaced between the two reads.
                     if node.czxid == stat.czxid {
                         return Ok(Some((acl, data.unwrap_or_default())));
                     }
@@ -104,8 +105,8 @@ mod tests {
 
     const PATH: &str = "/a/value";
 
-    /// Everybody proposes another value each time. People delete the node, or put one of their own in
-    /// its place.
+    /// Each client proposes a new value every time. An operator deletes the znode, or replaces it
+    /// with an ordinary one.
     struct Once;
 
     impl Judge for Once {
@@ -116,7 +117,7 @@ mod tests {
             Box::new(Decision { path: PATH.to_owned(), value }.recipe())
         }
 
-        #[allow(clippy::wildcard_enum_match_arm)] // other news tell of no node
+        #[allow(clippy::wildcard_enum_match_arm)] // other updates concern no znode
         fn told(world: &mut World<Once>, at: usize, news: &News) {
             let was_there = |is_wanted: &dyn Fn(&Node) -> bool| {
                 world.since_begin(at).filter_map(|tree| tree.get(PATH)).any(is_wanted)
@@ -158,7 +159,7 @@ mod tests {
         assert!(reached.iter().all(|mark| *mark > 200), "{marks:?}");
     }
 
-    /// A server closes the connection on a request that is larger than it takes.
+    /// A server closes the connection on a request above its size limit.
     #[test]
     fn a_value_that_no_server_takes_is_given_up() {
         let decision = Decision { path: "/a".to_owned(), value: vec![0; 1000].into() };

@@ -1,14 +1,15 @@
-//! Double barriers: a number of members begin together, and end together.
+//! Double barriers: a fixed number of members enter together and leave together.
 //!
-//! Each member has a node in the folder. When there are enough, somebody creates the node `ready`,
-//! and all of them are inside. To leave, the members delete their nodes: the one with the lowest name
-//! as the last, so that everybody else waits for one node only.
+//! Each member creates a child of the barrier znode. Once there are enough members, one of them
+//! creates the child `ready`, and all have entered. To leave, the members delete their znodes. The
+//! member with the lowest name deletes its znode last, so that every other member waits for only
+//! one znode.
 //!
-//! The nodes are those of Curator and kazoo. What both get wrong is done differently here:
-//! - A `ready` that was left behind by members that died opens nothing: it counts only for those who
-//!   came before it. The last member deletes it together with its own node.
-//! - Who leaves waits for those that were inside with it, and not for members that have come again
-//!   already. Otherwise both would wait for each other.
+//! The znodes are compatible with Curator and kazoo. This recipe avoids two bugs that both have:
+//! - A stale `ready`, left by members that died, does not open the barrier: `ready` counts only for
+//!   members whose znodes are older. The last member deletes it together with its own znode.
+//! - A leaving member waits only for the members that entered with it, not for members that have
+//!   already re-entered. Otherwise the two would deadlock.
 
 use super::flow::{Flow, Link};
 use super::{Layout, Line, Loss, News, Recipe, Role};
@@ -16,23 +17,23 @@ use crate::{ANY_VERSION, Error, Mode, Op, Request};
 use bytes::Bytes;
 use wire::{Acl, ErrorCode};
 
-/// How many members a double barrier can have. One request names all of them.
+/// The maximum size of a double barrier. A single request must name all members.
 pub const MEMBERS_MAX: u32 = 1000;
 
-/// What it takes to be a member.
+/// The parameters of one member of a double barrier.
 #[derive(Clone, Debug)]
 pub struct DoubleBarrier {
     /// The path of the barrier.
     pub path: String,
-    /// Whose names the nodes have.
+    /// Which library's naming scheme the znodes follow.
     pub layout: Layout,
-    /// How many members begin together, up to [`MEMBERS_MAX`].
+    /// How many members enter together, up to [`MEMBERS_MAX`].
     pub size: u32,
-    /// Says who this is.
+    /// The data of this member's znode, which identifies the member.
     pub data: Bytes,
-    /// The access list of the nodes.
+    /// The ACL of the znodes.
     pub acl: Vec<Acl>,
-    /// A number that nobody else has.
+    /// A random number that is unique to this member.
     pub random: u128,
 }
 
@@ -41,7 +42,8 @@ const READY: u32 = 1;
 const OTHER: u32 = 2;
 
 impl DoubleBarrier {
-    /// The machine that goes inside. When it is stopped there, it waits until all others have left.
+    /// The recipe that enters the barrier. If it is stopped after entering, it waits until all
+    /// other members have left.
     #[must_use]
     pub fn recipe(self) -> impl Recipe + 'static {
         Flow::new(|link| self.run(link))
@@ -60,7 +62,7 @@ impl DoubleBarrier {
         self.leave(&link, inside, opened).await.map_or_else(News::Stuck, |()| News::Left)
     }
 
-    /// Waits until there are enough members, and returns their names, with the zxid of `ready`.
+    /// Waits until there are enough members. Returns their names and the zxid of `ready`.
     async fn enter(&self, link: &Link) -> Result<(Vec<String>, i64), News> {
         let create = Op::Create {
             path: self.child(&self.name()),
@@ -92,9 +94,9 @@ impl DoubleBarrier {
         }
     }
 
-    /// Tells those who wait that there are enough, if these members are still there. Otherwise some
-    /// could give up while others come, and be counted together with them. Those who wait count only
-    /// a node that is younger than their own, so one that was left behind is replaced.
+    /// Creates `ready`, provided that these members still exist. Without that check, members that
+    /// have withdrawn could be counted together with new ones. Waiting members accept only a
+    /// `ready` that is newer than their own znode, so a stale one is replaced.
     async fn open(&self, link: &Link, is_old: bool, members: &[String]) -> Result<(), Error> {
         let check = |name: &String| Op::Check { path: self.child(name), version: ANY_VERSION };
         let path = self.child("ready");
@@ -104,7 +106,7 @@ impl DoubleBarrier {
         let checks = members.iter().take(self.size as usize).map(check);
         let ops = checks.chain(is_old.then_some(delete)).chain([create]).collect();
         let is_passing = |code| {
-            // Somebody has left, or another member was faster.
+            // A member has left, or another member created `ready` first.
             [ErrorCode::NoNode, ErrorCode::NodeExists].map(ErrorCode::number).contains(&code)
         };
         match link.ask(Request::Multi(ops)).await {
@@ -115,7 +117,7 @@ impl DoubleBarrier {
         }
     }
 
-    /// Waits until all that were inside have left, this one too.
+    /// Waits until all members that entered have left, including this one.
     async fn leave(&self, link: &Link, mut inside: Vec<String>, opened: i64) -> Result<(), Error> {
         let own = self.name();
         loop {
@@ -133,7 +135,7 @@ impl DoubleBarrier {
             }
             let awaited = awaited.unwrap_or(lowest).clone();
             match link.exists(OTHER, self.child(&awaited)).await? {
-                // It has come again, and waits for this one.
+                // That member has re-entered, and is waiting for this one.
                 Some(stat) if stat.czxid > opened => inside.retain(|name| *name != awaited),
                 Some(_) => link.fired(OTHER).await,
                 None => {}
@@ -141,13 +143,13 @@ impl DoubleBarrier {
         }
     }
 
-    /// The last member deletes its node, and what says that there are enough.
+    /// The last member deletes its znode and `ready`.
     async fn close(&self, link: &Link) -> Result<(), Error> {
         let own = self.child(&self.name());
         let delete = |path: String| Op::Delete { path, version: ANY_VERSION };
         let ops = vec![delete(self.child("ready")), delete(own.clone())];
         while link.ask(Request::Multi(ops.clone())).await == Err(Error::Unknown) {}
-        // If one of them was not there, nothing was deleted.
+        // If either znode was missing, the multi deleted nothing.
         link.delete(&[own]).await
     }
 
@@ -155,14 +157,14 @@ impl DoubleBarrier {
         format!("{}/{name}", self.path)
     }
 
-    /// The name of this member's node: a UUID.
+    /// The name of this member's znode: a UUID.
     fn name(&self) -> String {
         let line = Line::new(&self.path, self.layout, Role::Lock, self.random);
         line.tag().trim_start_matches("_c_").trim_end_matches('-').to_owned()
     }
 }
 
-/// Whether a node stands for a member: its name is a UUID, with Curator's hyphens or without.
+/// Whether a znode represents a member: its name is a UUID, with or without Curator's hyphens.
 fn is_member(name: &str) -> bool {
     matches!(name.len(), 32 | 36) && name.bytes().all(|b| b.is_ascii_hexdigit() || b == b'-')
 }
@@ -206,14 +208,14 @@ mod tests {
 
         fn check(_: &World<Together>) {}
 
-        /// Members that are gone have left the sign that there were enough.
+        /// Leaves a stale `ready` znode, as dead members would.
         fn meddle(world: &mut World<Together>) {
             if world.names("/a/b").is_empty() {
                 world.create("/a/b/ready");
             }
         }
 
-        /// The others have ended, and so there are not enough for this one.
+        /// A client is also done if the others have ended and too few members remain.
         fn is_done(world: &World<Together>, at: usize) -> bool {
             world.clients[at].held.is_some() || !are_enough(world.names("/a/b"))
         }

@@ -1,13 +1,16 @@
-//! Recipes written as a sequence: an async function that asks, waits and tells.
+//! Recipes written as sequential code: an async function that sends requests, waits and notifies
+//! the caller.
 //!
-//! A [`Flow`] runs such a function as a machine. It does no I/O and needs no runtime: each [`Fact`]
-//! is noted, then the function is polled once, and what it asked for meanwhile are the steps. So
-//! with the same facts it does the same.
+//! A [`Flow`] runs such a function as a state machine. It does no I/O and needs no runtime: it
+//! records each [`Fact`], polls the function once, and returns the requests made during that poll
+//! as steps. The same facts therefore always produce the same steps.
 //!
-//! What is the same for every recipe is done here:
-//! - When the session is over, the caller learns that what was held is lost, or could not be taken.
-//! - When the session may be over, the caller learns that what is held is lost.
-//! - A flow can stand in line: a [`Place`] runs inside it, with numbers of its own.
+//! This module implements the behaviour that all recipes share:
+//! - When the session ends, the caller is notified that the resource is lost, or could not be
+//!   acquired.
+//! - When the session may have expired, the caller is notified that a held resource is lost.
+//! - A flow can wait in a lock queue: a [`Place`] runs inside it, with its own range of request
+//!   ids.
 
 use super::{Fact, Loss, News, Place, Recipe, Step};
 use crate::{Error, Op, Reply, Request, WatcherId};
@@ -21,39 +24,39 @@ use std::task::{Context, Poll, Waker};
 /// A recipe whose steps are those of an async function.
 pub(super) struct Flow {
     link: Link,
-    /// Its result is the last news.
+    /// The function. Its result is the final update to the caller.
     body: Pin<Box<dyn Future<Output = News> + Send>>,
 }
 
-/// The function's way to the session.
+/// The function's handle to the session.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Link(Arc<Mutex<State>>);
 
-/// A place in a line that a flow has.
+/// Identifies one of a flow's entries in a lock queue.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Turn(u32);
 
 #[derive(Debug, Default)]
 struct State {
-    /// 0 while there was no connection.
+    /// 0 until the first connection.
     session_id: i64,
     has_begun: bool,
     is_stopped: bool,
     is_doubtful: bool,
-    /// Whether the caller was told that something is held, and not yet that it is lost.
+    /// Whether the resource has been reported as held, and not yet as lost.
     is_held: bool,
     is_lost: bool,
     steps: Vec<Step>,
-    /// The number of the last request without a watch.
+    /// The id of the last request without a watch.
     last: u32,
-    /// Answers that the function has not taken yet.
+    /// Responses that the function has not consumed yet.
     answers: BTreeMap<u32, Result<Reply, Error>>,
     /// Watches that have fired since they were last set.
     fired: Vec<u32>,
     turns: Vec<Inner>,
 }
 
-/// A place in a line, and what it has told.
+/// An entry in a lock queue, and the updates that it has produced.
 #[derive(Debug)]
 struct Inner {
     place: Place,
@@ -61,13 +64,13 @@ struct Inner {
     is_over: bool,
 }
 
-/// How many numbers a place has for its requests, and the function itself.
+/// The size of the range of request ids that the function and each `Place` get.
 const NUMBERS: u32 = 1 << 16;
-/// The numbers below this are those of watches. A watch replaces the one before with its number.
+/// Ids below this are for watches. A watch replaces the previous watch with the same id.
 pub(super) const WATCHES: u32 = 1 << 12;
 
 impl Flow {
-    /// A recipe that does what the function does.
+    /// Makes a recipe that runs the function.
     pub(super) fn new<F>(body: impl FnOnce(Link) -> F) -> Flow
     where
         F: Future<Output = News> + Send + 'static,
@@ -101,7 +104,7 @@ impl Recipe for Flow {
 impl State {
     fn take(&mut self, fact: Fact) {
         match fact {
-            // Requests fail before the recipe is told that the session is over.
+            // Pending requests fail before `Fact::Ended` is delivered.
             Fact::Answered(_, Err(error)) if error.ends_session() => self.take(Fact::Ended(error)),
             Fact::Answered(n, outcome) if n < NUMBERS => _ = self.answers.insert(n, outcome),
             Fact::Changed(n) if n < NUMBERS => self.fired.push(n),
@@ -112,7 +115,7 @@ impl State {
             Fact::Begun => self.has_begun = true,
             Fact::Connected(session_id) => self.session_id = session_id,
             Fact::Event(..) | Fact::Disconnected => {}
-            // The caller does not rely on it any more.
+            // The caller no longer relies on the resource.
             Fact::Stopped => (self.is_stopped, self.is_held) = (true, false),
             Fact::Doubtful | Fact::Certain => {
                 self.is_doubtful = fact == Fact::Doubtful;
@@ -131,7 +134,7 @@ impl State {
         }
     }
 
-    #[allow(clippy::wildcard_enum_match_arm)] // other news tell of nothing that is held
+    #[allow(clippy::wildcard_enum_match_arm)] // other updates do not affect holding
     fn tell(&mut self, news: News) {
         match news {
             News::Lost(_) if self.is_stopped => return,
@@ -142,9 +145,9 @@ impl State {
         self.steps.push(Step::Tell(news));
     }
 
-    /// Tells the last news, unless the caller knows by now that it is lost.
+    /// Reports the final update, unless it repeats a loss that was already reported.
     fn end(&mut self, news: News) {
-        // What could not be deleted has gone with the session.
+        // A znode that could not be deleted has been removed with the session.
         let is_gone = matches!(&news, News::Stuck(error) if error.ends_session());
         let is_left = is_gone || self.is_stopped && matches!(news, News::Lost(_));
         let news = if is_left { News::Left } else { news };
@@ -154,7 +157,7 @@ impl State {
         self.steps.push(Step::Over);
     }
 
-    /// Tells a place a fact. `n` is its position, from 1.
+    /// Passes a fact to a `Place`. `n` is its position, starting at 1.
     fn tell_place(&mut self, n: u32, fact: Fact) {
         let Some(inner) = self.turns.get_mut(n as usize - 1).filter(|inner| !inner.is_over) else {
             return;
@@ -175,16 +178,16 @@ impl State {
 
 impl Link {
     fn state(&self) -> MutexGuard<'_, State> {
-        // Nobody else has it at any time: the lock only makes the flow `Send`.
+        // Never contended: the mutex only makes the flow `Send`.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Waits until there is something to take.
+    /// Waits until `take` returns a value.
     async fn until<T>(&self, mut take: impl FnMut(&mut State) -> Option<T>) -> T {
         poll_fn(|_| take(&mut self.state()).map_or(Poll::Pending, Poll::Ready)).await
     }
 
-    /// Makes a request at once. The result is the way to its answer.
+    /// Sends a request immediately. The returned future resolves to its response.
     pub(super) fn ask(
         &self,
         request: Request,
@@ -201,13 +204,13 @@ impl Link {
         self.until(|state| state.answers.remove(&n)).await
     }
 
-    /// Makes a write at once.
+    /// Sends a write immediately.
     pub(super) fn write(&self, op: Op) -> impl Future<Output = Result<Reply, Error>> + Send {
         self.ask(Request::Write(op))
     }
 
-    /// Makes a read at once that sets a watch, in the place of the last one with this number. It is
-    /// made again when the connection is lost.
+    /// Immediately sends a read that sets a watch, replacing the previous watch with this id. The
+    /// read is retried after a connection loss.
     pub(super) fn watch(
         &self,
         n: u32,
@@ -231,7 +234,7 @@ impl Link {
         }
     }
 
-    /// Makes a read, as often as connections are lost.
+    /// Sends a read, and retries it after every connection loss.
     pub(super) async fn read(&self, request: Request) -> Result<Reply, Error> {
         loop {
             match self.ask(request.clone()).await {
@@ -241,18 +244,19 @@ impl Link {
         }
     }
 
-    /// Lists a folder as it is after everything that this session has sent before. What was sent on
-    /// connections that are lost was done by then, or never will be.
+    /// Lists a znode's children after a sync, so that the result reflects all earlier requests of
+    /// this session. By then, a request sent on a lost connection has either been applied or never
+    /// will be.
     pub(super) async fn search(&self, folder: &str) -> Result<Vec<String>, Error> {
-        // Any server that answers from here on has applied as much.
+        // Any server that responds after the sync is at least as up to date.
         self.read(Request::Sync { path: folder.to_owned() }).await?;
         Ok(self.names(folder).await?.unwrap_or_default())
     }
 
-    /// Waits until one of these watches fires that [`Link::watch`] has set.
+    /// Waits until one of these watches, set by [`Link::watch`], fires.
     ///
     /// # Errors
-    /// The caller does not want to wait any more.
+    /// The caller has stopped the recipe.
     pub(super) async fn changed(&self, watches: Range<u32>) -> Result<(), News> {
         self.until(|state| match state.fired.iter().any(|n| watches.contains(n)) {
             true => Some(Ok(())),
@@ -261,12 +265,12 @@ impl Link {
         .await
     }
 
-    /// Waits until a watch fires, whatever the caller wants.
+    /// Waits until a watch fires, even if the caller stops the recipe.
     pub(super) async fn fired(&self, watch: u32) {
         self.until(|state| state.fired.contains(&watch).then_some(())).await;
     }
 
-    /// The id of the session. It is known when an answer has come.
+    /// The id of the session. It is known once any response has arrived.
     pub(super) fn session_id(&self) -> i64 {
         self.state().session_id
     }
@@ -275,8 +279,8 @@ impl Link {
         self.state().is_stopped
     }
 
-    /// Whether the session may be over. Then answers may be old, though a new one proves that it
-    /// lives.
+    /// Whether the session may have expired. Responses may then be stale, although a fresh response
+    /// proves that the session is alive.
     pub(super) fn is_doubtful(&self) -> bool {
         self.state().is_doubtful
     }
@@ -285,7 +289,7 @@ impl Link {
         self.state().tell(news);
     }
 
-    /// Goes to stand in a line.
+    /// Joins a lock queue.
     pub(super) fn enter(&self, place: Place) -> Turn {
         let mut state = self.state();
         let is_doubtful = state.is_doubtful;
@@ -298,11 +302,11 @@ impl Link {
         Turn(n)
     }
 
-    /// Waits until the front of the line is reached, and tells the caller who is ahead. The result
-    /// is the path of the node that stands there for this one.
+    /// Waits until this entry reaches the front of the queue, and meanwhile reports the contenders
+    /// ahead of it to the caller. Returns the path of the entry's znode.
     ///
     /// # Errors
-    /// It cannot be reached, or the caller does not want to wait any more.
+    /// The entry cannot reach the front, or the caller has stopped the recipe.
     #[allow(clippy::wildcard_enum_match_arm)] // everything else ends the wait
     pub(super) async fn front(&self, turn: Turn) -> Result<String, News> {
         loop {
@@ -319,13 +323,13 @@ impl Link {
         }
     }
 
-    /// Leaves the line. The flow goes on at once; see [`Link::gone`].
+    /// Starts to leave the queue, and returns immediately; see [`Link::gone`].
     pub(super) fn leave(&self, turn: Turn) {
         self.state().tell_place(turn.0, Fact::Stopped);
     }
 
-    /// Waits until nothing is left in the line, and returns the news for the caller, which tell if
-    /// something does stay there. No flow may end before.
+    /// Waits until the entry has left the queue. Returns `last`, or `News::Stuck` if the entry's
+    /// znode could not be deleted. A flow must not end before this completes.
     pub(super) async fn gone(&self, turn: Turn, last: News) -> News {
         self.until(|state| {
             let inner = &mut state.turns[turn.0 as usize - 1];

@@ -7,22 +7,22 @@ use crate::{Error, Event, Request, WatcherId};
 use base::{Machine, Time};
 use std::collections::{BTreeMap, VecDeque};
 
-/// The caller's number for a recipe, below 2^31 - 1. No two recipes of a session may have the same one.
+/// A recipe's id, chosen by the caller. It must be below 2^31 - 1 and unique within the session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RecipeId(pub u32);
 
 /// A session and the recipes that run on it.
 ///
-/// The caller's own requests go through as they are. Their numbers must be below
-/// [`Recipes::NUMBERS`], which is where those of recipes begin.
+/// The caller's own requests pass through unchanged. Their ids must be below [`Recipes::NUMBERS`],
+/// where the ids of recipe requests start.
 #[derive(Debug)]
 pub struct Recipes {
     session: Session,
     running: BTreeMap<RecipeId, Running>,
-    /// Whether the session may be over. All recipes know that.
+    /// Whether the session may have expired. All recipes have been notified of this value.
     is_doubtful: bool,
     proof: Proof,
-    /// Kept empty between inputs, so that its memory is used again.
+    /// Empty between inputs; kept to reuse the allocation.
     facts: VecDeque<(RecipeId, Fact)>,
 }
 
@@ -35,20 +35,19 @@ struct Running {
 /// The watches of a recipe that are set or being set.
 #[derive(Debug, Default)]
 struct Watches {
-    /// For the number of the request that of the watcher.
+    /// Maps request ids to watcher ids.
     by_request: BTreeMap<u32, u32>,
-    /// For the number of the watcher that of the request, and whether the watch stays.
+    /// Maps watcher ids to the request id and whether the watch is persistent.
     by_watcher: BTreeMap<u32, (u32, bool)>,
     last: u32,
 }
 
 impl Watches {
-    /// A new watcher for a request, and the one that it replaces.
+    /// Allocates a watcher id for a request. Also returns the id of the watcher that it replaces.
     fn replace(&mut self, n: u32, stays: bool) -> (u32, Option<u32>) {
         loop {
             self.last = self.last.wrapping_add(1);
-            // The numbers begin again after billions of watches. Some that were set early may still
-            // be there.
+            // Ids wrap around after billions of watches, and early ones may still be in use.
             if !self.by_watcher.contains_key(&self.last) {
                 break;
             }
@@ -61,7 +60,7 @@ impl Watches {
         (self.last, earlier)
     }
 
-    /// What an event means for the recipe. A watch that does not stay is forgotten.
+    /// Translates an event into a fact for the recipe. A one-time watch is removed.
     fn fire(&mut self, watcher: u32, event: &Event) -> Option<Fact> {
         let (n, stays) = *self.by_watcher.get(&watcher)?;
         if stays {
@@ -74,7 +73,7 @@ impl Watches {
 }
 
 impl Recipes {
-    /// The first number of requests and watchers that belongs to recipes.
+    /// The first request and watcher id that is reserved for recipes.
     pub const NUMBERS: u64 = 1 << 63;
 
     /// A session without any recipe yet.
@@ -90,9 +89,9 @@ impl Recipes {
         &self.session
     }
 
-    /// Until when no server can have ended the session. After that it may be over, and what it holds
-    /// may belong to somebody else, also while the client still sees a connection. It is known only
-    /// while a recipe runs.
+    /// The time until which no server can have expired the session. After that it may have expired,
+    /// and its locks may belong to other clients, even if this client still appears connected. The
+    /// value is maintained only while a recipe is running.
     #[must_use]
     pub fn certain_until(&self) -> Time {
         self.proof.until()
@@ -108,13 +107,13 @@ impl Recipes {
         self.running.is_empty()
     }
 
-    /// Whether this recipe has begun and not ended.
+    /// Whether this recipe has started and not yet ended.
     #[must_use]
     pub fn is_running(&self, id: RecipeId) -> bool {
         self.running.contains_key(&id)
     }
 
-    /// Gives the session one input. Outputs that concern recipes are not added to `out`.
+    /// Passes one input to the session. Outputs that concern recipes are not added to `out`.
     pub fn handle(
         &mut self,
         now: Time,
@@ -126,14 +125,14 @@ impl Recipes {
         self.take_proofs(out);
         if !self.running.is_empty() {
             self.prove(now, out);
-            // Before the answers: a machine that has slept finds old ones in its socket.
+            // Check before responses: after a pause, the socket may hold stale ones.
             self.doubt(now);
             self.take_facts(out);
             self.run(now, out, news);
         }
     }
 
-    /// Begins a recipe.
+    /// Starts a recipe.
     pub fn begin(
         &mut self,
         now: Time,
@@ -152,7 +151,7 @@ impl Recipes {
         self.tell(now, id, Fact::Begun, out, news);
     }
 
-    /// Has a recipe tidy up and end. One that has ended is left alone.
+    /// Asks a recipe to clean up and end. Does nothing if it has already ended.
     pub fn stop(
         &mut self,
         now: Time,
@@ -163,7 +162,7 @@ impl Recipes {
         self.tell(now, id, Fact::Stopped, out, news);
     }
 
-    /// When [`Input::TimerExpired`] is due, unless another input comes first.
+    /// When [`Input::TimerExpired`] is due, unless another input arrives first.
     #[must_use]
     pub fn deadline(&self) -> Option<Time> {
         let deadline = self.session.deadline();
@@ -187,7 +186,7 @@ impl Recipes {
         self.run(now, out, news);
     }
 
-    /// Asks the leader whether the session lives, if it is time.
+    /// Sends a sync, if one is due, so that the leader confirms that the session is alive.
     fn prove(&mut self, now: Time, out: &mut Vec<Output>) {
         if self.is_connected() && self.proof.next().is_some_and(|next| next <= now) {
             self.proof.asks(now, &self.session);
@@ -198,7 +197,7 @@ impl Recipes {
         }
     }
 
-    /// Takes what the leader has answered out of the session's outputs.
+    /// Removes the responses to those syncs from the session's outputs, and records them.
     fn take_proofs(&mut self, out: &mut Vec<Output>) {
         let Recipes { session, proof, .. } = self;
         out.retain(|output| match output {
@@ -220,7 +219,7 @@ impl Recipes {
         });
     }
 
-    /// Tells all recipes when the session begins to be doubtful, and when it is certain again.
+    /// Notifies all recipes when the session becomes doubtful, and when it is confirmed again.
     fn doubt(&mut self, now: Time) {
         let is_doubtful = self.proof.until() <= now;
         if std::mem::replace(&mut self.is_doubtful, is_doubtful) != is_doubtful {
@@ -229,7 +228,7 @@ impl Recipes {
         }
     }
 
-    /// Takes what concerns recipes out of the session's outputs.
+    /// Removes the outputs that concern recipes from `out`, and queues them as facts.
     fn take_facts(&mut self, out: &mut Vec<Output>) {
         let Recipes { session, running, facts, .. } = self;
         out.retain_mut(|output| match output {
@@ -264,7 +263,7 @@ impl Recipes {
         });
     }
 
-    /// Tells the recipes what there is to tell, and does what they want, until there is no more.
+    /// Delivers the queued facts to the recipes and executes their steps, until no facts remain.
     fn run(&mut self, now: Time, out: &mut Vec<Output>, news: &mut Vec<(RecipeId, News)>) {
         let (mut steps, mut fresh) = (Vec::new(), Vec::new());
         while let Some((id, fact)) = self.facts.pop_front() {
@@ -306,7 +305,7 @@ impl Recipes {
         }
     }
 
-    /// Removes a recipe that has ended, with the watches that it has left.
+    /// Removes a recipe that has ended, and its remaining watches.
     fn forget(&mut self, now: Time, id: RecipeId, out: &mut Vec<Output>) {
         let watches = self.running.remove(&id).map(|running| running.watches);
         for watcher in watches.into_iter().flat_map(|watches| watches.by_watcher.into_keys()) {
@@ -327,7 +326,7 @@ fn connection(session: &Session) -> Fact {
     }
 }
 
-/// The number of the request by which the leader proves that the session lives.
+/// The id of the sync request by which the leader confirms that the session is alive.
 const PROOF: u64 = u64::MAX;
 
 fn join(id: RecipeId, n: u32) -> u64 {

@@ -1,4 +1,5 @@
-//! What flows do with nodes of their own: hold them, delete them, and create the folder for them.
+//! Operations of flows on their own znodes: holding them, deleting them, and creating their
+//! parents.
 
 use super::flow::Link;
 use super::{Loss, News};
@@ -8,14 +9,14 @@ use std::ops::Range;
 use wire::{Acl, ErrorCode, Stat};
 
 impl Link {
-    /// Tells the caller that these nodes are held, until one is gone or the caller is done with them.
-    /// Then deletes them. The watches need a number for each node.
+    /// Reports these znodes as held until one of them is deleted or the caller releases them. Then
+    /// deletes them. `watches` must have one id per znode.
     pub(super) async fn hold(&self, paths: Vec<String>, watches: Range<u32>) -> News {
         let lost = self.watch_over(&paths, watches).await;
         let last = match lost {
             Ok(()) | Err(News::Left) => News::Left,
             Err(news) => {
-                // Others need not wait until the rest is deleted.
+                // Report the loss now, without waiting until the rest is deleted.
                 if let News::Lost(_) = news {
                     self.tell(news.clone());
                 }
@@ -28,8 +29,8 @@ impl Link {
         }
     }
 
-    /// Tells the caller that these nodes are held, and ends when the caller is done with them, or with
-    /// the reason for which they are not held.
+    /// Reports these znodes as held. Returns when the caller releases them, or with the reason why
+    /// they are not held.
     pub(super) async fn watch_over(
         &self,
         paths: &[String],
@@ -39,7 +40,8 @@ impl Link {
         self.watch_over_as(paths, watches, None, news).await
     }
 
-    /// The same with other news. If the token is known, the nodes are watched already.
+    /// Like `watch_over`, but `news` builds the update. If the token is known, the znodes are
+    /// already watched.
     pub(super) async fn watch_over_as(
         &self,
         paths: &[String],
@@ -66,7 +68,7 @@ impl Link {
                 }
             }
             if self.is_doubtful() && !is_told {
-                // The answers may be from before this machine slept.
+                // The responses may predate a pause of this process.
                 continue;
             }
             if !std::mem::replace(&mut is_told, true) {
@@ -77,7 +79,7 @@ impl Link {
         Ok(())
     }
 
-    /// Asks whether a node exists, and watches it, in the place of the last watch with this number.
+    /// Checks whether a znode exists and watches it, replacing the previous watch with this id.
     pub(super) fn exists(
         &self,
         n: u32,
@@ -90,7 +92,7 @@ impl Link {
         }
     }
 
-    /// Lists a folder; `None` if there is none.
+    /// Lists a znode's children; `None` if it does not exist.
     pub(super) async fn names(&self, folder: &str) -> Result<Option<Vec<String>>, Error> {
         match self.read(Request::Children { path: folder.to_owned(), watch: None }).await {
             Ok(Reply::Children(names)) => Ok(Some(names.to_vec())),
@@ -100,7 +102,7 @@ impl Link {
         }
     }
 
-    /// Creates a node that may be there, and the folder for it. The result is its stat, if it is new.
+    /// Creates a znode and any missing parents. Returns its stat, or `None` if it already existed.
     pub(super) async fn create(&self, create: Op, acl: &[Acl]) -> Result<Option<Stat>, Error> {
         let Op::Create { path, .. } = &create else { return Err(Error::BadReply) };
         let folder = path.rsplit_once('/').map_or("", |(folder, _)| folder);
@@ -120,7 +122,7 @@ impl Link {
         }
     }
 
-    /// Deletes nodes that nobody else has a reason to create.
+    /// Deletes znodes that no other client would create, which makes retries safe.
     pub(super) async fn delete(&self, paths: &[String]) -> Result<(), Error> {
         let delete =
             |path: &String| self.write(Op::Delete { path: path.clone(), version: ANY_VERSION });
@@ -139,14 +141,14 @@ impl Link {
         outcome
     }
 
-    /// Creates a folder and those above it. What is there already stays as it is.
+    /// Creates a znode and its ancestors. Existing znodes are left unchanged.
     pub(super) async fn make_folder(
         &self,
         folder: &str,
         data: &Bytes,
         acl: &[Acl],
     ) -> Result<(), Error> {
-        // Servers before 3.5 have no containers.
+        // Servers before ZooKeeper 3.5 have no containers.
         let mut modes = [Mode::Container, Mode::Persistent].into_iter().cycle();
         for mode in modes.by_ref().take(ATTEMPTS_MAX) {
             let ends = folder.match_indices('/').skip(1).map(|(at, _)| at).chain([folder.len()]);
@@ -156,7 +158,7 @@ impl Link {
                 self.write(Op::Create { path, data: Some(data), acl: acl.to_vec(), mode })
             };
             let answers: Vec<_> = ends.map(create).collect();
-            // The rights above the folder matter only if it cannot be created itself.
+            // Errors on ancestors matter only if the znode itself cannot be created.
             let mut first = None;
             let mut last = Ok(());
             for answer in answers {
@@ -174,9 +176,10 @@ impl Link {
     }
 }
 
-/// How often a folder is created while the connection is lost each time. A failover can take many
-/// connections; a server that closes every one for this request must not hold the recipe for ever.
+/// The maximum number of attempts to create a path if the connection is lost each time. A failover
+/// can take many connections, but a server that always closes the connection on this request must
+/// not block the recipe forever.
 const ATTEMPTS_MAX: usize = 50;
 
-/// How often a folder is created that is deleted again at once.
+/// How many times a parent znode is recreated if it keeps being deleted.
 pub(super) const FOLDERS_MAX: usize = 10;

@@ -1,40 +1,42 @@
-//! The names of nodes that stand in line in a folder. Curator and kazoo have different ones.
+//! The names of the sequential znodes that form a lock queue. Curator and kazoo name them
+//! differently.
 
-/// Whose names the nodes have. Programs exclude each other only if they use the same.
+/// The naming scheme of the znodes. Programs exclude each other only if they use the same scheme.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Layout {
-    /// Those of Apache Curator, for Java: `_c_UUID-lock-0000000001`.
+    /// The scheme of Apache Curator, for Java: `_c_UUID-lock-0000000001`.
     #[default]
     Curator,
-    /// Those of kazoo, for Python: `UUID__lock__0000000001`.
+    /// The scheme of kazoo, for Python: `UUID__lock__0000000001`.
     Kazoo,
 }
 
-/// What a node in the line is for.
+/// What a contender in the queue requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
-    /// To be alone.
+    /// An exclusive lock.
     Lock,
-    /// To read, together with other readers.
+    /// A read lock, shared with other readers.
     Read,
-    /// To write, alone.
+    /// An exclusive write lock.
     Write,
-    /// To lead, as Curator's `LeaderLatch`. kazoo elects by a lock.
+    /// Leadership, like Curator's `LeaderLatch`. kazoo uses a plain lock for elections.
     Lead,
 }
 
-/// A place in a line that does not exist yet: its folder, and what its node will be called.
+/// Describes an entry in a lock queue before it is created: the parent znode, and the name of the
+/// entry's znode.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Line {
     folder: String,
     layout: Layout,
     role: Role,
-    /// The beginning of the node's name, which no other node has.
+    /// The unique prefix of the znode's name.
     tag: String,
 }
 
 impl Line {
-    /// A place in the line of a folder. `random` tells its node from all others.
+    /// An entry in the lock queue under `folder`. `random` makes the name of its znode unique.
     #[must_use]
     pub fn new(folder: &str, layout: Layout, role: Role, random: u128) -> Line {
         // The version and the variant of a random UUID.
@@ -49,7 +51,7 @@ impl Line {
         Line { folder: folder.to_owned(), layout, role, tag }
     }
 
-    /// The names of the nodes that stand in the line, the first one first.
+    /// Filters `names` to the contenders, and sorts them in queue order.
     #[must_use]
     pub fn sorted(&self, names: Vec<String>) -> Vec<String> {
         let everybody = match self.role {
@@ -62,27 +64,27 @@ impl Line {
         line.into_iter().map(|(_, name)| name).collect()
     }
 
-    /// How many of these sorted names hold the lock: the first, or all readers that stand before
-    /// anybody else.
+    /// How many of these sorted contenders hold the lock: the first one, or all readers ahead of
+    /// the first non-reader.
     #[must_use]
     pub fn holders(sorted: &[String]) -> usize {
         let is_reader = |name: &&String| name.contains("__READ__") || name.contains("__rlock__");
         sorted.iter().take_while(is_reader).count().max(1).min(sorted.len())
     }
 
-    /// The path of a node in the folder.
+    /// The path of a child of the queue's parent znode.
     #[must_use]
     pub fn child(&self, name: &str) -> String {
         format!("{}/{name}", self.folder.trim_end_matches('/'))
     }
 
-    /// The folder of the line.
+    /// The path of the queue's parent znode.
     #[must_use]
     pub fn folder(&self) -> &str {
         &self.folder
     }
 
-    /// The beginning of the node's name, which no other node has.
+    /// The unique prefix of the znode's name.
     pub(super) fn tag(&self) -> &str {
         &self.tag
     }
@@ -91,7 +93,7 @@ impl Line {
         self.layout
     }
 
-    /// The path that the node is created with. The server appends the number.
+    /// The path with which the znode is created. The server appends the sequence number.
     pub(super) fn path(&self) -> String {
         let mark = match (self.layout, self.role) {
             (Layout::Curator, Role::Lock) => "lock-",
@@ -104,22 +106,22 @@ impl Line {
         self.child(&format!("{}{mark}", self.tag))
     }
 
-    /// The number in the path of the created node; `None` if the numbers have run out.
+    /// The sequence number in the path of the created znode; `None` if the counter has overflowed.
     pub(super) fn own_number(&self, path: &str) -> Option<i32> {
         let digits = path.strip_prefix(&self.path())?;
         digits.bytes().all(|byte| byte.is_ascii_digit()).then(|| digits.parse().ok())?
     }
 
-    /// Whether a node of the folder is this one's.
+    /// Whether this child is the entry's own znode.
     pub(super) fn is_own(&self, name: &str) -> bool {
         name.starts_with(&self.tag)
     }
 
-    /// The number of a node that must go before this one, if it came earlier; `None` for all others,
-    /// also for nodes that have nothing to do with the line.
+    /// The sequence number of a conflicting znode, which blocks this entry if its number is lower.
+    /// `None` for all other znodes, including those that are not part of the queue.
     ///
-    /// Nodes of both libraries count, and those of plain locks for readers and writers. The libraries
-    /// themselves see only their own.
+    /// Znodes of both libraries conflict, and plain locks conflict with readers and writers. The
+    /// libraries themselves recognize only their own znodes.
     pub(super) fn rival(&self, name: &str) -> Option<i32> {
         let marks: &[&str] = match self.role {
             Role::Lead if self.layout == Layout::Curator => &["latch-"],
@@ -134,7 +136,7 @@ impl Line {
     }
 }
 
-/// The number that the server has appended to a name, if there is one.
+/// The sequence number at the end of a name, if there is one.
 fn number(name: &str) -> Option<i32> {
     let at = name.len().checked_sub(DIGITS)?;
     let digits = name.as_bytes().get(at..)?;
@@ -144,7 +146,7 @@ fn number(name: &str) -> Option<i32> {
     name.get(at..)?.parse().ok()
 }
 
-/// How many digits a number has.
+/// The number of digits in a sequence number.
 const DIGITS: usize = 10;
 
 #[cfg(test)]
@@ -196,7 +198,7 @@ mod tests {
         assert_eq!(Line::holders(&[]), 0);
     }
 
-    /// After 2147483647 the server goes on with -2147483648.
+    /// After 2147483647 the server's counter wraps to -2147483648.
     #[test]
     fn numbers_that_have_run_out_are_none() {
         for (text, expected) in [

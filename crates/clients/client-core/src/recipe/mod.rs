@@ -1,8 +1,9 @@
-//! Recipes: locks and what else programs build of nodes and watches.
+//! Recipes: locks and other coordination primitives built from znodes and watches.
 //!
-//! A [`Recipe`] is a machine above the session. It makes requests and sets watches, is told the
-//! answers and events, and tells its caller the [`News`]. [`Recipes`] is a session with the recipes
-//! that run on it, so a recipe answers an event without the caller's help.
+//! A [`Recipe`] is a state machine on top of the session. It sends requests and sets watches,
+//! receives the responses and events, and reports updates ([`News`]) to its caller. [`Recipes`]
+//! combines a session with the recipes that run on it, so a recipe reacts to an event without
+//! involving the caller.
 
 mod barrier;
 mod cache;
@@ -42,137 +43,139 @@ pub use value::Value;
 
 use crate::{Error, Event, Reply, Request};
 
-/// Something that happened, for a recipe.
+/// An input to a recipe.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Fact {
-    /// The recipe begins.
+    /// The recipe starts.
     Begun,
-    /// The outcome of the request with this number.
+    /// The outcome of the request with this id.
     Answered(u32, Result<Reply, Error>),
-    /// The node that the request with this number watches has changed, or was created or deleted.
+    /// The znode watched by the request with this id was changed, created or deleted.
     Changed(u32),
-    /// The watch that stays, set by the request with this number, tells this.
+    /// An event of the persistent watch that was set by the request with this id.
     Event(u32, Event),
-    /// The session has no server. Reads wait for the next one.
+    /// The session is disconnected. Reads wait for the next connection.
     Disconnected,
-    /// The session has a server, and this id. After a lost connection, a watch that stays may have
-    /// missed events; all others tell what they missed before the next answer comes.
+    /// The session, with this id, is connected. After a connection loss, a persistent watch may
+    /// have missed events. One-time watches deliver their missed events before the next response.
     Connected(i64),
-    /// The session may be over by now, though nobody has said so. Answers that follow may be old.
+    /// The session may have expired, although no server has reported that. The responses that
+    /// follow may be stale.
     Doubtful,
-    /// After that: the session lives, and so do its nodes.
+    /// Follows `Doubtful`: the session is alive, and its ephemeral znodes still exist.
     Certain,
-    /// The session is over.
+    /// The session has ended.
     Ended(Error),
-    /// The caller wants the recipe to tidy up and end.
+    /// The caller asks the recipe to clean up and end.
     Stopped,
 }
 
-/// What a recipe wants next.
+/// An output of a recipe.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// Make a request. Its number is free again after its answer. A watcher in it has the same
-    /// number.
+    /// Send a request. Its id can be reused after the response. A watcher in the request has the
+    /// same id.
     Ask(u32, Request),
-    /// Tell the caller.
+    /// Report an update to the caller.
     Tell(News),
     /// The recipe has ended, and leaves nothing behind.
     Over,
 }
 
-/// What the caller of a recipe learns.
+/// An update from a recipe to its caller.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum News {
-    /// Others come first.
+    /// Other contenders are ahead.
     Waiting {
-        /// How many they are.
+        /// The number of contenders ahead.
         ahead: usize,
-        /// The path of the first one's node: that one holds what this one waits for.
+        /// The path of the first contender's znode. That contender holds the resource.
         holder: String,
     },
-    /// It is this one's turn.
+    /// The resource is acquired.
     Held {
-        /// The path of the node that stands for it. While the node is there, it is held.
+        /// The path of the znode that represents ownership. The resource is held while the znode
+        /// exists.
         path: String,
-        /// The fencing token: greater than that of everyone who held it before.
+        /// The fencing token, which is greater than that of every previous holder.
         token: i64,
     },
-    /// The same, with several nodes that stand for it.
+    /// Like `Held`, but several znodes represent ownership.
     HeldAll {
-        /// Their paths. While all of them are there, it is held.
+        /// Their paths. The resource is held while all of them exist.
         paths: Vec<String>,
         /// The fencing token.
         token: i64,
     },
     /// An item of a queue is held.
     Taken {
-        /// The path of the node that stands for it. While the node is there, nobody else has the item.
+        /// The path of the item's lock znode. While it exists, no other client has the item.
         lock: String,
-        /// The data, which may be of several items that were put together.
+        /// The data of the item, or of several items if they were put as one batch.
         items: Vec<bytes::Bytes>,
         /// The fencing token.
         token: i64,
     },
-    /// It is held no more, or not for certain. Nothing makes it certain again.
+    /// The resource is no longer held, or may no longer be held. This is final.
     Lost(Loss),
-    /// It could not be taken, and nothing was left behind.
+    /// The resource could not be acquired, and no znode was left behind.
     Failed(Loss),
-    /// It is done, and nothing is held.
+    /// The operation is complete, and nothing is held.
     Done,
     /// A value was changed.
     Updated {
-        /// The data that it had; `None` if there was no node.
+        /// The previous data; `None` if the znode did not exist.
         before: Option<bytes::Bytes>,
-        /// The data that it has now.
+        /// The new data.
         after: bytes::Bytes,
-        /// The version of its node.
+        /// The new version of the znode.
         version: i32,
     },
-    /// This value holds, whoever has decided it.
+    /// The decided value, which any client may have proposed.
     Decided(bytes::Bytes),
-    /// It was given back, or is not waited for any more.
+    /// The resource was released, or the wait was cancelled.
     Left,
-    /// It could not be given back: its node stays until the session ends.
+    /// The resource could not be released: its znode remains until the session ends.
     Stuck(Error),
-    /// What a cache knows now.
+    /// The current contents of a cache.
     Copied {
-        /// All its nodes.
+        /// All cached znodes.
         nodes: Nodes,
-        /// The changes since the last news, in the order in which they were made. Empty the first
-        /// time.
+        /// The changes since the last update, in the order in which they were made. Empty in the
+        /// first update.
         changes: Vec<Change>,
-        /// Whether there is a connection, and nothing was missed.
+        /// Whether the client is connected and has missed no change.
         is_current: bool,
     },
 }
 
-/// Why something is not held.
+/// Why a resource is not held.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Loss {
-    /// No server was heard for so long that the session may be over.
+    /// No server has responded for so long that the session may have expired.
     #[error("no server was heard in time: the session may be over")]
     Doubtful,
-    /// Somebody has deleted the node that stands for it.
+    /// The znode that represents ownership was deleted, for example by an operator.
     #[error("somebody has deleted its node")]
     Deleted,
-    /// The numbers of new nodes have run out in its folder.
+    /// The parent znode's sequence counter has overflowed.
     #[error("the folder has no more numbers for new nodes: delete it while nobody uses it")]
     Exhausted,
-    /// A node has data that the recipe cannot work with.
+    /// A znode has data that the recipe cannot use.
     #[error("{path}: {why}")]
     Unfit {
-        /// The path of the node.
+        /// The path of the znode.
         path: String,
         /// What is wrong with it.
         why: String,
     },
-    /// A request has failed, or the session is over.
+    /// A request failed, or the session has ended.
     #[error(transparent)]
     Error(#[from] Error),
 }
 
-/// A machine above the session. It does no I/O and has no clock.
+/// A state machine on top of the session. It does no I/O and has no clock.
 pub trait Recipe: std::fmt::Debug + Send {
-    /// Takes one fact, and appends every step that follows from it.
+    /// Handles one fact, and appends the resulting steps to `out`.
     fn handle(&mut self, fact: Fact, out: &mut Vec<Step>);
 }

@@ -1,7 +1,7 @@
-//! The nodes that a cache knows at one moment.
+//! An immutable snapshot of a cache's znodes.
 //!
-//! A clone costs nothing and never changes: the machine goes on with its own, and both share what is
-//! the same. So a reader holds nobody up, whatever it does with its copy, and how long.
+//! Clones are cheap and never change: the cache updates its own copy, and the copies share their
+//! unchanged parts. A reader therefore never blocks the cache, however long it keeps its snapshot.
 
 use bytes::Bytes;
 use rpds::RedBlackTreeMapSync;
@@ -9,37 +9,38 @@ use std::ops::{Bound, RangeBounds};
 use std::sync::Arc;
 use wire::Stat;
 
-/// A node as it was when its data was last read.
+/// A znode as it was when its data was last read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CachedNode {
-    /// The data; empty also if it is null.
+    /// The data. Null data is returned as empty.
     pub data: Bytes,
-    /// The stat. What it says of the children is as old as the data.
+    /// The stat. Its fields about children are only as recent as the data.
     pub stat: Stat,
 }
 
 impl CachedNode {
-    /// Whether it is the same node with the same data.
+    /// Whether `stat` describes the same znode with the same data.
     #[must_use]
     pub fn is_same(&self, stat: &Stat) -> bool {
         (self.stat.czxid, self.stat.mzxid) == (stat.czxid, stat.mzxid)
     }
 }
 
-/// A change that a cache has seen. Several that come soon after another may be told as one.
+/// A change that a cache has observed. Changes in quick succession may be coalesced into one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Change {
-    /// The path of the node.
+    /// The path of the znode.
     pub path: Arc<str>,
-    /// The node before; `None` if it was created.
+    /// The znode before the change; `None` if it was created.
     pub old: Option<Arc<CachedNode>>,
-    /// The node now; `None` if it was deleted. If its `czxid` is not that of `old`, it was deleted
-    /// and created again.
+    /// The znode after the change; `None` if it was deleted. If its `czxid` differs from that of
+    /// `old`, it was deleted and recreated.
     pub new: Option<Arc<CachedNode>>,
 }
 
 impl Change {
-    /// The transaction that has created the node, or that has changed its data last; 0 for deletions.
+    /// The zxid of the transaction that created the znode, or that last changed its data; 0 for
+    /// deletions.
     #[must_use]
     pub fn zxid(&self) -> i64 {
         let Some(Stat { czxid, mzxid, .. }) = self.new.as_ref().map(|new| new.stat) else {
@@ -50,7 +51,7 @@ impl Change {
     }
 }
 
-/// Nodes by their paths. Clones share them.
+/// A map from paths to znodes. Clones share the znodes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Nodes(RedBlackTreeMapSync<Arc<str>, Arc<CachedNode>>);
 
@@ -61,31 +62,31 @@ impl Default for Nodes {
 }
 
 impl Nodes {
-    /// The node with this path.
+    /// The znode at this path.
     #[must_use]
     pub fn get(&self, path: &str) -> Option<&Arc<CachedNode>> {
         self.0.get(path)
     }
 
-    /// How many there are.
+    /// The number of znodes.
     #[must_use]
     pub fn len(&self) -> usize {
         self.0.size()
     }
 
-    /// Whether there is none.
+    /// Whether the map is empty.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// All of them, sorted by path.
+    /// All znodes, sorted by path.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &Arc<CachedNode>)> {
         self.0.iter().map(|(path, node)| (&**path, node))
     }
 
-    /// The children of a node, sorted, each with its name. Takes time for these only, however many
-    /// nodes are below them.
+    /// The children of a znode with their names, sorted. The cost depends on the number of
+    /// children, not on the size of their subtrees.
     pub fn children(&self, path: &str) -> impl Iterator<Item = (&str, &Arc<CachedNode>)> {
         let folder = below(path);
         let mut rest = self.0.range(From(folder.clone()));
@@ -94,18 +95,18 @@ impl Nodes {
                 let (path, node) = rest.next()?;
                 let name = path.strip_prefix(folder.as_str())?;
                 match name.find('/') {
-                    // The root, which is no child of its own.
+                    // The root is not its own child.
                     None if name.is_empty() => {}
                     None => return Some((name, node)),
-                    // A node below a child: `0` is the character that follows the slash.
+                    // Skip a child's descendants: `0` is the character after the slash.
                     Some(at) => rest = self.0.range(From(format!("{folder}{}0", &name[..at]))),
                 }
             }
         })
     }
 
-    /// What has changed from these to later ones: deletions first, then the others by their zxids.
-    /// Several changes of a node are one here. Takes time for all nodes.
+    /// The changes from this snapshot to `later`: deletions first, then the other changes in zxid
+    /// order. Several changes to one znode appear as one. Visits every znode.
     #[must_use]
     pub fn changes_to(&self, later: &Nodes) -> Vec<Change> {
         let change = |path: &Arc<str>, old: Option<&Arc<CachedNode>>, new| {
@@ -115,7 +116,7 @@ impl Nodes {
         let gone = self.0.iter().filter(|(path, _)| later.get(path).is_none());
         let mut changes: Vec<Change> =
             gone.map(|(path, old)| change(path, Some(old), None)).collect();
-        // Nodes go before those above them.
+        // Children are deleted before their parents.
         changes.reverse();
         let there = changes.len();
         changes.extend(later.0.iter().filter_map(|(path, new)| {
@@ -143,7 +144,7 @@ impl Nodes {
         }
     }
 
-    /// Removes a node with all below it, these first.
+    /// Removes a znode and its descendants, descendants first.
     pub(super) fn cut(&mut self, path: &str) -> Vec<Change> {
         let below = below(path);
         let gone = self.0.range(From(below.clone()));
@@ -165,7 +166,7 @@ impl Nodes {
     }
 }
 
-/// All paths from this one on.
+/// The range of paths that starts at this path.
 struct From(String);
 
 impl RangeBounds<str> for From {
@@ -178,7 +179,7 @@ impl RangeBounds<str> for From {
     }
 }
 
-/// What the paths of all nodes below this one begin with.
+/// The path prefix of a znode's descendants.
 pub(super) fn below(path: &str) -> String {
     format!("{}/", path.trim_end_matches('/'))
 }

@@ -1,12 +1,13 @@
-//! Writes that are done exactly once, also when the reply is lost.
+//! Writes that are applied exactly once, even if the reply is lost.
 //!
-//! A program that has lost the reply to a write does not know whether it was done. If the write has no
-//! name of its own, such as an increment or a new item of a queue, nothing in the tree tells. So each
-//! such write also changes a *mark* in the same transaction: an ephemeral node that nobody else
-//! touches. After a lost reply the version of the mark tells whether the write was done.
+//! A client that loses the reply to a write does not know whether the write was applied. If the
+//! write has no unique name, like an increment or a new queue item, the tree does not reveal it
+//! either. Each such write therefore also updates a *mark* in the same multi: an ephemeral znode
+//! that no other client touches. After a lost reply, the mark's version shows whether the write was
+//! applied.
 //!
-//! The cost is one more operation in the transaction, but no round trip. A mark is used again, so a
-//! client has as many as it has such writes at the same time.
+//! The cost is one more operation in the multi, and no extra round trip. Marks are reused, so a
+//! client has one mark per concurrent write.
 
 use super::flow::Link;
 use super::keep::FOLDERS_MAX;
@@ -15,7 +16,7 @@ use bytes::Bytes;
 use std::sync::{Arc, Mutex, PoisonError};
 use wire::{Acl, ErrorCode};
 
-/// The marks of one session in a folder. Clones share them.
+/// The pool of one session's marks under a parent znode. Clones share the pool.
 #[derive(Clone, Debug)]
 pub(super) struct Marks {
     folder: String,
@@ -25,12 +26,12 @@ pub(super) struct Marks {
 #[derive(Clone, Debug)]
 struct Mark {
     path: String,
-    /// The version of its node; `None` if there is none yet.
+    /// The version of its znode; `None` if the znode does not exist yet.
     version: Option<i32>,
 }
 
 impl Marks {
-    /// Marks in this folder, which is created when it is needed.
+    /// A pool of marks under this parent znode, which is created on demand.
     pub(super) fn new(folder: &str) -> Marks {
         Marks { folder: folder.to_owned(), free: Arc::default() }
     }
@@ -39,13 +40,13 @@ impl Marks {
         self.free.lock().unwrap_or_else(PoisonError::into_inner).is_empty()
     }
 
-    /// Deletes those that no write uses now. Otherwise they stay until the session ends.
+    /// Deletes the marks that no write is using. Otherwise they remain until the session ends.
     pub(super) async fn clean(&self, link: &Link) -> Result<(), Error> {
         let free = std::mem::take(&mut *self.free.lock().unwrap_or_else(PoisonError::into_inner));
         link.delete(&free.into_iter().map(|mark| mark.path).collect::<Vec<_>>()).await
     }
 
-    /// One that no other write uses now. `random` names it if it is new.
+    /// Takes a free mark, or makes a new one whose name contains `random`.
     fn take(&self, random: u128) -> Mark {
         let free = self.free.lock().unwrap_or_else(PoisonError::into_inner).pop();
         let path = || format!("{}/mark-{random:032x}", self.folder);
@@ -75,10 +76,12 @@ impl Mark {
 }
 
 impl Link {
-    /// Does all these writes exactly once, or none. The results are not known if the reply was lost.
+    /// Applies these writes atomically and exactly once. Returns `None` instead of their results if
+    /// the reply was lost.
     ///
     /// # Errors
-    /// Why nothing was done. [`Error::Unknown`] only if somebody has deleted the mark as well.
+    /// The reason why nothing was applied. [`Error::Unknown`] occurs only if the reply was lost and
+    /// the mark was deleted as well.
     pub(super) async fn once(
         &self,
         ops: Vec<Op>,
@@ -98,7 +101,7 @@ impl Link {
                     Some(version) if version == mark.next() => None,
                     _ => return Err(Error::Unknown),
                 },
-                // Somebody has deleted the mark or its folder, and nothing was done.
+                // The mark or its parent is missing, and nothing was applied.
                 Err(Error::MultiRefused { index: 0, code })
                     if code == ErrorCode::NoNode.number() && folders < FOLDERS_MAX =>
                 {
@@ -121,7 +124,8 @@ impl Link {
         }
     }
 
-    /// The version of a node after everything that this session has sent before.
+    /// The version of a znode, read after a sync so that it reflects all earlier requests of this
+    /// session.
     pub(super) async fn version(&self, path: &str) -> Result<Option<i32>, Error> {
         self.read(Request::Sync { path: path.to_owned() }).await?;
         let exists = Request::Exists { path: path.to_owned(), watch: None };
@@ -130,7 +134,7 @@ impl Link {
     }
 }
 
-/// The refusal of one operation as if it had stood alone.
+/// Converts the error of a multi into the error that the failed operation would return on its own.
 pub(super) fn alone(error: Error) -> Error {
     if let Error::MultiRefused { code, .. } = error { Error::of_code(code) } else { error }
 }

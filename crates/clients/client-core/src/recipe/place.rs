@@ -1,21 +1,21 @@
-//! A place in a line: what locks and leaders are made of.
+//! An entry in a lock queue: the building block of locks and leader election.
 //!
-//! The line is a folder with ephemeral nodes that have numbers. Who has the lowest number holds what
-//! the line is for. Everybody else watches the one node before its own, so that one waiter wakes when
-//! the holder goes, not all.
+//! The queue is a parent znode with ephemeral sequential children. The contender with the lowest
+//! sequence number holds the lock. Every other contender watches only its predecessor, so a release
+//! wakes one waiter and there is no herd effect.
 //!
 //! ```text
 //! Entering -> Waiting -> Holding -> Leaving
 //!    |  ^
-//!    v  |  the connection was lost, and nobody knows whether the node was created
+//!    v  |  the connection was lost, and the outcome of the create is unknown
 //! Searching
 //! ```
 //!
 //! Guarantees:
-//! - Two places of one line never hold it at the same time, as long as each is given up when it is
-//!   told that it is lost.
-//! - No node stays behind, whenever the place is given up: a creation whose outcome is unknown is
-//!   looked for by its unique name.
+//! - Two entries of one queue never hold the lock at the same time, provided that each caller stops
+//!   using the lock when it is reported as lost.
+//! - No znode is left behind, whenever the attempt is cancelled: after a create with an unknown
+//!   outcome, the recipe searches for the znode by its unique name.
 
 use super::line::Line;
 use super::{Fact, Layout, Loss, News, Recipe, Step};
@@ -24,29 +24,29 @@ use bytes::Bytes;
 use std::borrow::Cow;
 use wire::{Acl, ErrorCode};
 
-/// One try to get to the front of a line.
+/// One attempt to reach the front of a lock queue.
 #[derive(Debug)]
 pub struct Place {
     line: Line,
-    /// Says who this is, for those who ask what they wait for.
+    /// The znode's data, which identifies this contender to other waiters.
     data: Bytes,
     acl: Vec<Acl>,
     stage: Stage,
-    /// The node that stands for this place, once it is known.
+    /// This entry's znode, once it is known.
     own: Option<Node>,
     /// Whether the children are being read.
     is_listing: bool,
-    /// Whether the caller has given the place up while it was not known whether there is a node.
+    /// Whether the caller cancelled the attempt while it was unknown whether the znode exists.
     is_stopped: bool,
-    /// Whether the session may be over.
+    /// Whether the session may have expired.
     is_doubtful: bool,
-    /// Whether the caller was told that the place is lost.
+    /// Whether the lock has been reported as lost.
     is_lost: bool,
-    /// Why the place is given up, if not by the caller's wish.
+    /// Why the attempt is ending, unless the caller stopped it.
     failure: Option<Loss>,
-    /// How often the folder was missing.
+    /// How many times the parent znode was missing.
     folders: u32,
-    /// Why it could not be created.
+    /// Why the parent znode could not be created.
     folder_error: Option<Error>,
 }
 
@@ -60,12 +60,12 @@ struct Node {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
-    /// The node is being created.
+    /// The znode is being created.
     Entering,
-    /// The folder is missing, and is created when the children were asked for in vain.
+    /// The parent is missing. It is created once the pending read of the children has returned.
     Homeless,
-    /// Nobody knows whether the node was created. Only a list that was asked for after a successful
-    /// sync shows it.
+    /// The outcome of the create is unknown. Only a listing requested after a successful sync can
+    /// determine it.
     Searching {
         is_synced: bool,
     },
@@ -75,22 +75,22 @@ enum Stage {
     Over,
 }
 
-/// The numbers of the requests. At most one of each is on its way.
+/// The request ids. At most one request with each id is in flight.
 mod ask {
     pub(super) const CREATE: u32 = 0;
     pub(super) const LIST: u32 = 1;
-    /// Reads the node before this one's, with a watch.
+    /// Reads the predecessor's znode, with a watch.
     pub(super) const RIVAL: u32 = 2;
-    /// Reads the stat of this one's node, with a watch.
+    /// Reads the stat of this entry's znode, with a watch.
     pub(super) const OWN: u32 = 3;
     pub(super) const DELETE: u32 = 4;
     pub(super) const SYNC: u32 = 5;
-    /// The first of those that create the folder and those above it.
+    /// The first id of the requests that create the parent znode and its ancestors.
     pub(super) const FOLDER: u32 = 6;
 }
 
 impl Place {
-    /// A place in this line. The node gets this data, and this access list.
+    /// An entry in this lock queue. Its znode gets this data and this ACL.
     #[must_use]
     pub fn new(line: Line, data: Bytes, acl: Vec<Acl>) -> Place {
         Place {
@@ -109,8 +109,8 @@ impl Place {
         }
     }
 
-    /// Creates the node and reads the children in one round trip. Whoever comes first alone needs no
-    /// other.
+    /// Creates the znode and lists the children in one round trip. An uncontended lock needs no
+    /// further round trip.
     fn enter(&mut self, out: &mut Vec<Step>) {
         self.stage = Stage::Entering;
         let op = Op::Create {
@@ -155,7 +155,7 @@ impl Place {
         }
     }
 
-    /// Creates the folder and those above it. Whatever is there already stays.
+    /// Creates the parent znode and its ancestors. Existing znodes are left unchanged.
     fn make_folder(&mut self, out: &mut Vec<Step>) {
         if self.is_stopped {
             return self.end(News::Left, out);
@@ -170,7 +170,7 @@ impl Place {
                 acl: self.acl.clone(),
                 mode: match self.line.layout() {
                     Layout::Curator if self.folders == 1 => Mode::Container,
-                    // Also for servers that have no containers.
+                    // Also the fallback for servers without containers.
                     Layout::Curator | Layout::Kazoo => Mode::Persistent,
                 },
             };
@@ -210,13 +210,15 @@ impl Place {
                 self.stage = Stage::Searching { is_synced: true };
                 self.look(out);
             }
-            // A leader without a quorum answers reads but no sync, and may yet commit the create.
+            // A leader without a quorum serves reads but not syncs, and may still commit the
+            // create.
             Err(Error::ConnectionLost | Error::Refused(ErrorCode::ThrottledOp)) => self.sync(out),
             Err(error) => self.fail(error.into(), out),
         }
     }
 
-    /// Everything that this session has sent on earlier connections was done by now, or never will.
+    /// Looks for this entry's znode. By now, every request that this session sent on earlier
+    /// connections has either been applied or never will be.
     fn search(&mut self, names: &Names, out: &mut Vec<Step>) {
         let Some(name) = names.iter().find(|name| self.line.is_own(name)) else {
             if self.is_stopped {
@@ -249,8 +251,8 @@ impl Place {
 
     fn compare(&mut self, names: &Names, out: &mut Vec<Step>) {
         let Some(own) = &self.own else { return };
-        // Each turn of the line reads it once: with thousands in it, a copy or an order of them all
-        // would be most of the turn.
+        // Runs on every handover of the lock, so it makes a single pass: with thousands of waiters,
+        // copying or sorting the names would dominate the handover time.
         let mut ahead = 0;
         let (mut first, mut last) = ((i32::MAX, Cow::default()), (-1, Cow::default()));
         let mut is_there = false;
@@ -283,7 +285,7 @@ impl Place {
     fn hold(&mut self, out: &mut Vec<Step>) {
         let Some(Node { token, .. }) = self.own else { return };
         if token == 0 {
-            // The connection was lost before the node's stat came.
+            // The connection was lost before the znode's stat arrived.
             self.watch_own(out);
         }
         if token == 0 || self.is_doubtful {
@@ -324,7 +326,7 @@ impl Place {
                 self.stage = Stage::Leaving;
                 self.delete(out);
             }
-            // It goes on when it is known whether there is a node.
+            // Leaving continues once it is known whether the znode exists.
             Stage::Entering | Stage::Homeless | Stage::Searching { .. } => {}
             Stage::Leaving | Stage::Over => {}
         }
@@ -337,13 +339,13 @@ impl Place {
 
     fn deleted(&mut self, outcome: Result<Reply, Error>, out: &mut Vec<Step>) {
         match outcome {
-            // Nobody else has a reason to create it again.
+            // Safe to retry: no other client would recreate this znode.
             Err(Error::Unknown) => self.delete(out),
             Ok(_) | Err(Error::Refused(ErrorCode::NoNode)) => {
                 let news = self.failure.take().map_or(News::Left, News::Failed);
                 self.end(news, out);
             }
-            // The node has gone with the session.
+            // The znode was deleted with the session.
             Err(error) if error.ends_session() => self.end(News::Left, out),
             Err(error) => self.end(News::Stuck(error), out),
         }
@@ -386,7 +388,7 @@ impl Recipe for Place {
             Fact::Answered(ask::FOLDER.., Err(error)) => {
                 let is_there = error == Error::Refused(ErrorCode::NodeExists);
                 let has_no_containers = error == Error::Refused(ErrorCode::Unimplemented);
-                // If it was not created after all, its nodes say so.
+                // If the parent was not created, creating the child will fail.
                 let is_unknown = error == Error::Unknown;
                 if !is_there && !has_no_containers && !is_unknown {
                     self.folder_error.get_or_insert(error);
@@ -409,5 +411,5 @@ impl Recipe for Place {
     }
 }
 
-/// How often the folder is created again. Others may delete it while it is empty.
+/// How many times the parent znode is recreated. It can be deleted whenever it is empty.
 const FOLDERS_MAX: u32 = 10;

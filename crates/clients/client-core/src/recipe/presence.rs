@@ -1,13 +1,13 @@
-//! A node that stands for somebody as long as the session lives: a member of a group, an instance of a
-//! service, the owner of a task.
+//! A named ephemeral znode that represents a group member, a service instance or the owner of a
+//! task for as long as the session lives.
 //!
-//! Its name says whom it stands for, so there is one of each name. While another session has it, this
-//! one waits: a process that starts again has its name back when its former session is over.
+//! Each name can be held by one session at a time. While another session holds the name, this
+//! recipe waits, so a restarted process gets its name back once its previous session has ended.
 //!
 //! Guarantees:
-//! - Two sessions never have the same name at the same time, as long as each stops when it is told that
-//!   its node is lost.
-//! - No node of another session is ever deleted. Curator's discovery does that.
+//! - Two sessions never hold the same name at the same time, provided that each stops using it when
+//!   its znode is reported as lost.
+//! - The recipe never deletes a znode of another session. Curator's service discovery does.
 
 use super::flow::{Flow, Link};
 use super::keep::FOLDERS_MAX;
@@ -16,22 +16,22 @@ use crate::{ANY_VERSION, Error, Mode, Op, Reply, Request};
 use bytes::Bytes;
 use wire::{Acl, ErrorCode, Stat};
 
-/// What it takes to be present.
+/// The parameters of a presence znode.
 #[derive(Clone, Debug)]
 pub struct Presence {
-    /// The path of the node. The folder is created when it is needed.
+    /// The path of the znode. Its parents are created on demand.
     pub path: String,
-    /// The data of the node.
+    /// The data of the znode.
     pub data: Bytes,
-    /// The access list of the nodes that are created.
+    /// The ACL of the znodes that are created.
     pub acl: Vec<Acl>,
 }
 
-/// The number of the watch of the node.
+/// The id of the watch on the znode.
 const NODE: u32 = 0;
 
 impl Presence {
-    /// The machine that creates the node and keeps it.
+    /// The recipe that creates the znode and holds it.
     #[must_use]
     pub fn recipe(self) -> impl Recipe + 'static {
         Flow::new(|link| self.run(link))
@@ -43,7 +43,7 @@ impl Presence {
         }
         let paths = [self.path.clone()];
         match link.watch_over(&paths, NODE..NODE + 1).await {
-            // By now the name may belong to somebody else.
+            // By now the name may belong to another session.
             Err(news @ (News::Lost(Loss::Deleted) | News::Failed(Loss::Deleted))) => return news,
             Err(news @ News::Lost(_)) => link.tell(news),
             Ok(()) | Err(_) => {}
@@ -51,12 +51,12 @@ impl Presence {
         self.leave(&link).await.map_or_else(News::Stuck, |()| News::Left)
     }
 
-    /// Creates the node, when no other session has it.
+    /// Creates the znode, as soon as no other session holds it.
     async fn enter(&self, link: &Link) -> Result<(), News> {
         let fail = |error: Error| News::Failed(error.into());
         let folder = self.path.rsplit_once('/').map_or("", |(folder, _)| folder);
         let mut folders = 0;
-        // Whether a node of this session may be that of a request whose answer was lost.
+        // Whether a create whose response was lost may have created the znode.
         let mut is_unknown = false;
         loop {
             let op = Op::Create {
@@ -75,7 +75,7 @@ impl Presence {
                 }
                 Err(Error::Unknown) => {
                     is_unknown = true;
-                    // Whatever was sent before is done by now, or never will be.
+                    // After the sync, every earlier request has been applied or never will be.
                     let sync = Request::Sync { path: self.path.clone() };
                     link.read(sync).await.map_err(fail)?;
                 }
@@ -99,7 +99,7 @@ impl Presence {
         }
     }
 
-    /// Deletes the node if it is still this one's.
+    /// Deletes the znode if it still belongs to this session.
     async fn leave(&self, link: &Link) -> Result<(), Error> {
         loop {
             let exists = Request::Exists { path: self.path.clone(), watch: None };

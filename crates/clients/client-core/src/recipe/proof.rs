@@ -1,22 +1,23 @@
-//! Until when the session is certain to live, whichever server this client is connected to.
+//! Tracks the time until which the session is certainly alive, whichever server the client is
+//! connected to.
 //!
-//! The leader ends sessions. A server that has lost the leader still answers pings and reads for
-//! some ticks, while the leader hears nothing of its clients. So only what the leader has answered
-//! proves that the session lives: the connect request, and from then on a `sync` in place of each
-//! ping.
+//! The leader expires sessions. A server that has lost contact with the leader still responds to
+//! pings and reads for a few ticks, while the leader learns nothing about that server's clients.
+//! Only a response that involved the leader therefore proves that the session is alive: first the
+//! connect response, then the response to a `sync` that replaces each ping.
 //!
-//! And the leader hears of clients with its next heartbeat, so a client that was silent until the
-//! session was nearly over may be answered, and yet lose it. It has to wait until the leader must
-//! have heard.
+//! In addition, the leader learns of client activity only with its next heartbeat. A client that
+//! was silent until its session had nearly expired can get a response and still lose the session.
+//! Such a client must wait until its activity has certainly reached the leader.
 
 use crate::session::Session;
 use base::Time;
 
-/// What is known of when the leader heard this client.
+/// What the client knows about when the leader last saw its activity.
 #[derive(Debug)]
 pub(super) struct Proof {
     until: Time,
-    /// The sync on its way: when it was asked for, and whether its answer is a proof.
+    /// The sync in flight: when it was sent, and whether its response counts as proof.
     asked: Option<(Time, bool)>,
     next: Time,
 }
@@ -26,29 +27,29 @@ impl Proof {
         Proof { until: Time::ZERO, asked: None, next: Time::ZERO }
     }
 
-    /// The session is certain to live until then.
+    /// The time until which the session is certainly alive.
     pub(super) fn until(&self) -> Time {
         self.until
     }
 
-    /// When the leader is to be asked again; `None` while it is being asked.
+    /// When the next sync is due; `None` while one is in flight.
     pub(super) fn next(&self) -> Option<Time> {
         self.asked.is_none().then_some(self.next)
     }
 
-    /// A server has opened the session or taken it over, which it did not do without the leader.
+    /// Records that a server has opened or resumed the session, which requires the leader.
     pub(super) fn connected(&mut self, session: &Session) {
         self.until = self.until.max(session.certain_until());
     }
 
-    /// The leader is asked.
+    /// Records that a sync is being sent.
     pub(super) fn asks(&mut self, now: Time, session: &Session) {
         let quarter = session.timeout() / 4;
         let is_proof = now + quarter < session.certain_until();
         (self.asked, self.next) = (Some((now, is_proof)), now + quarter);
     }
 
-    /// The leader has answered, or could not.
+    /// Records that the sync has succeeded or failed.
     pub(super) fn answered(&mut self, is_answer: bool, session: &Session) {
         if let Some((asked, true)) = self.asked.take()
             && is_answer

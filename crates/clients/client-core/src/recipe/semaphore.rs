@@ -1,15 +1,15 @@
-//! A semaphore: a lock that so many may hold together.
+//! A counting semaphore: a lock with a fixed number of leases.
 //!
-//! Each lease is a node in one folder. To take some, a program first takes a lock, which the
-//! semaphore has for that alone. Then it waits until there are few enough leases, and creates its own.
-//! So those who wait stand in the line of that lock, and only the first of them is woken when a lease
-//! is given back.
+//! Each lease is a child of one parent znode. To acquire leases, a client first takes the
+//! semaphore's internal lock. It then waits until enough leases are free, and creates its own.
+//! Waiters therefore queue on that lock, and only the first of them wakes when a lease is released.
 //!
 //! Guarantees:
-//! - There are never more leases than allowed, as long as all programs allow as many.
-//! - Several leases are taken together or not at all, so that two programs do not wait for each
-//!   other with half of what they need. Curator takes them one after the other.
-//! - The leases are created only if the lock is still held: the servers decide that.
+//! - The number of leases never exceeds the limit, provided that all clients use the same limit.
+//! - Several leases are acquired atomically, so two clients cannot deadlock with half of what each
+//!   needs. Curator acquires them one at a time.
+//! - The leases are created only if the internal lock is still held. The servers check this in the
+//!   same multi.
 
 use super::flow::{Flow, Link, WATCHES};
 use super::keep::FOLDERS_MAX;
@@ -18,35 +18,35 @@ use crate::{ANY_VERSION, Error, Mode, Op, OpResult, Reply, Request};
 use bytes::Bytes;
 use wire::{Acl, ErrorCode};
 
-/// How many leases can be taken together. Their creation takes a tenth of what servers accept as one
-/// request.
+/// The maximum number of leases that can be acquired at once. Creating that many takes a tenth of
+/// the servers' request size limit.
 pub const LEASES_MAX: u32 = 1000;
 
-/// What it takes to get leases of a semaphore.
+/// The parameters of one attempt to acquire leases of a semaphore.
 #[derive(Clone, Debug)]
 pub struct Semaphore {
     /// The path of the semaphore.
     pub path: String,
-    /// Whose names the nodes have.
+    /// Which library's naming scheme the znodes follow.
     pub layout: Layout,
-    /// How many leases there are.
+    /// The total number of leases.
     pub size: u32,
-    /// How many are wanted, up to [`LEASES_MAX`].
+    /// The number of leases to acquire, up to [`LEASES_MAX`].
     pub count: u32,
-    /// Says who this is.
+    /// The data of the znodes, which identifies this client.
     pub data: Bytes,
-    /// The access list of the nodes.
+    /// The ACL of the znodes.
     pub acl: Vec<Acl>,
-    /// A number that nobody else has.
+    /// A random number that is unique to this attempt.
     pub random: u128,
 }
 
-/// The watch of the folder with the leases. Those above it are of this one's leases.
+/// The id of the watch on the leases' parent. Higher ids are for this client's own leases.
 const FOLDER: u32 = 0;
 const _: () = assert!(LEASES_MAX < WATCHES);
 
 impl Semaphore {
-    /// The folder with the leases.
+    /// The parent znode of the leases.
     #[must_use]
     pub fn leases(&self) -> String {
         match self.layout {
@@ -55,7 +55,7 @@ impl Semaphore {
         }
     }
 
-    /// This one's place in the line of those who want leases.
+    /// This client's entry in the queue of the internal lock.
     #[must_use]
     pub fn line(&self) -> Line {
         let folder = match self.layout {
@@ -65,7 +65,7 @@ impl Semaphore {
         Line::new(&folder, self.layout, Role::Lock, self.random)
     }
 
-    /// The machine that takes the leases and keeps them.
+    /// The recipe that acquires the leases and holds them.
     #[must_use]
     pub fn recipe(self) -> impl Recipe + 'static {
         Flow::new(|link| self.run(link))
@@ -85,7 +85,7 @@ impl Semaphore {
         link.gone(turn, last).await
     }
 
-    /// Waits until there are enough leases, and creates their nodes.
+    /// Waits until enough leases are free, and creates their znodes.
     async fn take(&self, link: &Link, lock: &str) -> Result<Vec<String>, News> {
         let mut folders = 0;
         loop {
@@ -113,7 +113,7 @@ impl Semaphore {
                     None => continue,
                 }
             }
-            // The numbers are at the end of the names, if there are any.
+            // Sequence numbers, if present, are at the end of the names.
             let oldest = names.iter().min_by_key(|name| name.get(name.len().saturating_sub(10)..));
             let holder = format!("{path}/{}", oldest.map_or("", String::as_str));
             link.tell(News::Waiting { ahead: wanted - self.size as usize, holder });
@@ -121,7 +121,8 @@ impl Semaphore {
         }
     }
 
-    /// kazoo writes down how many leases there are. With another number there could be too many.
+    /// kazoo stores the number of leases in the znode. Using a different number could exceed the
+    /// limit.
     async fn check_size(&self, link: &Link) -> Result<(), News> {
         if self.layout == Layout::Curator {
             return Ok(());
@@ -135,7 +136,7 @@ impl Semaphore {
                         let why = format!("it is a semaphore of {size} leases, not {}", self.size);
                         Err(News::Failed(Loss::Unfit { path, why }))
                     }
-                    // Somebody may use the data for something else.
+                    // The application may use the data for something else.
                     Some(_) | None => Ok(()),
                 }
             }
@@ -145,7 +146,7 @@ impl Semaphore {
         }
     }
 
-    /// Creates the nodes, all or none; `None` if it must be tried again.
+    /// Creates the lease znodes atomically; `None` if the caller must retry.
     async fn create(&self, link: &Link, lock: &str) -> Result<Option<Vec<String>>, News> {
         let line = self.line();
         let create = |n: u32| {
@@ -175,7 +176,7 @@ impl Semaphore {
                 Ok(Some(paths.collect::<Vec<_>>()).filter(|paths| !paths.is_empty()))
             }
             Err(Error::MultiRefused { index: 0, .. }) => Err(News::Failed(Loss::Deleted)),
-            // The folder is gone: the next look creates it again.
+            // The parent is missing: the next attempt recreates it.
             Err(Error::MultiRefused { code, .. }) if code == ErrorCode::NoNode.number() => Ok(None),
             Err(Error::MultiRefused { code, .. }) => fail(Error::of_code(code)),
             Err(error) => fail(error),
@@ -217,7 +218,8 @@ mod tests {
             assert!(held <= SIZE as usize, "{held} leases");
         }
 
-        /// Somebody deletes the folder while it is empty, or the node of the one that comes next.
+        /// Deletes the first znode in the lock queue or, if there is none, the leases' parent if it
+        /// is empty.
         fn meddle(world: &mut World<Shared>) {
             let is_kazoo = world.judge.0 == Layout::Kazoo;
             let line = if is_kazoo { "/s-__lock__" } else { "/s/locks" };

@@ -1,16 +1,17 @@
-//! Who does which task of a group: a rule that every member can apply alone.
+//! Assigns tasks to the members of a group, by a rule that each member can compute on its own.
 //!
-//! Each pair of a member and a task has a score, and a task goes to the member with the highest one that
-//! has room left. All members have room for the same number, so nobody has more than a fair share. When a
-//! member comes or goes, most scores still decide as before, so few tasks move.
+//! This is rendezvous hashing. Each pair of member and task has a score, and a task goes to the
+//! member with the highest score that still has capacity. All members have the same capacity, so
+//! none gets more than a fair share. When a member joins or leaves, most scores still decide as
+//! before, so few tasks move.
 //!
-//! Source: Thaler, Ravishankar, "A name-based mapping scheme for rendezvous", 1996. Deviation: a bound on
-//! the tasks of each member.
+//! Source: Thaler, Ravishankar, "A name-based mapping scheme for rendezvous", 1996.
+//! Deviation: the number of tasks per member is bounded.
 
 use std::collections::BTreeMap;
 
-/// The tasks of each member. The same names give the same result, in whatever order they come, now and in
-/// later versions: members of different versions must agree.
+/// The tasks of each member. The same names give the same result in any order. The result is also
+/// stable across versions, because members that run different versions must agree.
 #[must_use]
 pub fn share<'a>(members: &[&'a str], tasks: &[&'a str]) -> BTreeMap<&'a str, Vec<&'a str>> {
     let mut shares: BTreeMap<&str, Vec<&str>> =
@@ -31,10 +32,10 @@ pub fn share<'a>(members: &[&'a str], tasks: &[&'a str]) -> BTreeMap<&'a str, Ve
     shares
 }
 
-/// A number that looks random, but is always the same for these names.
+/// A deterministic hash of the two names.
 fn score(member: &str, task: &str) -> u64 {
-    // No name has the byte in between. This is FNV-1a, and then the last steps of SplitMix64, without
-    // which similar names have similar scores.
+    // No name contains the separator byte. This is FNV-1a followed by the finalizer of SplitMix64,
+    // without which similar names would have similar scores.
     let bytes = member.bytes().chain([0]).chain(task.bytes());
     let hash = bytes.fold(0xcbf2_9ce4_8422_2325, |hash: u64, byte| {
         (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3)
@@ -87,7 +88,7 @@ mod tests {
         }
     }
 
-    /// Members of another version must come to the same result.
+    /// Members that run different versions must compute the same result.
     #[test]
     fn the_rule_never_changes() {
         let shares = share(&["b", "a", "c"], &["1", "2", "3", "4", "5", "6", "7"]);

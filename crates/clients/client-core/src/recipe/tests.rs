@@ -1,4 +1,4 @@
-//! Places in one line: nobody holds it twice, and nobody is forgotten.
+//! Contenders in one lock queue: at most one holds the lock, and no waiter starves.
 
 use super::world::{Judge, World, open, run};
 use super::{Fact, Layout, Line, Loss, News, Place, Recipe, Role, Step};
@@ -31,7 +31,7 @@ impl Judge for Alone {
         assert!(holders <= 1, "{holders} hold it");
     }
 
-    /// Somebody deletes a node that is waiting, or the empty folder.
+    /// Deletes a waiter's znode, or the parent if it is empty.
     fn meddle(world: &mut World<Alone>) {
         let created = |name: &String| world.now()[&format!("{FOLDER}/{name}")].czxid;
         let mut names = world.names(FOLDER);
@@ -53,7 +53,7 @@ fn begun() -> (Place, Vec<Step>) {
     (place, steps)
 }
 
-/// Otherwise all waiters would wake for each one that goes.
+/// Otherwise every release would wake all waiters.
 #[test]
 fn a_waiter_watches_only_the_one_before_it() {
     let (mut place, mut steps) = begun();
@@ -77,7 +77,7 @@ fn a_waiter_watches_only_the_one_before_it() {
     assert_eq!(*news, News::Waiting { ahead: 2, holder: "/l/lock-0000000001".to_owned() });
 }
 
-/// After 2147483647 come negative numbers, which would pass everybody.
+/// After 2147483647 the sequence numbers turn negative, and would overtake all other waiters.
 #[test]
 fn a_number_that_is_none_is_given_back() {
     let (mut place, mut steps) = begun();
@@ -98,7 +98,7 @@ fn a_number_that_is_none_is_given_back() {
     assert_eq!(steps, [Step::Tell(News::Failed(Loss::Exhausted)), Step::Over]);
 }
 
-/// The first create may still be waiting for a quorum, and a second node would never be deleted.
+/// The first create may still be waiting for a quorum, and a second znode would never be deleted.
 #[test]
 fn a_node_is_not_created_again_before_a_sync_has_succeeded() {
     let (mut place, mut steps) = begun();

@@ -1,10 +1,11 @@
-//! A value that many clients change: a counter, or any data of a node.
+//! A value that many clients update: a counter, or any other data of a znode.
 //!
-//! A change is made from the data that the client knows, and is written only if nobody has changed the
-//! node since. Otherwise it is made again from the new data. A client that was overtaken a few times
-//! stands in a line, so that those who meet there try one after the other.
+//! An update is a compare-and-set: it is computed from the data that the client last saw, and
+//! written only if the znode's version is unchanged. On a conflict it is recomputed from the new
+//! data. After a few conflicts a client joins a lock queue, so that the contending clients try one
+//! at a time.
 //!
-//! Guarantee: each change is made exactly once, also when the reply is lost (see `once`).
+//! Guarantee: each update is applied exactly once, even if the reply is lost (see `once`).
 
 use super::flow::{Flow, Link, Turn};
 use super::keep::FOLDERS_MAX;
@@ -15,25 +16,25 @@ use bytes::Bytes;
 use std::sync::{Arc, Mutex, PoisonError};
 use wire::{Acl, ErrorCode};
 
-/// A value, as one session sees it. Clones share what they know of it.
+/// One session's view of a value. Clones share their cached state.
 #[derive(Clone, Debug)]
 pub struct Value {
-    /// The path of its node.
+    /// The path of its znode.
     pub path: String,
-    /// The access list of the nodes.
+    /// The ACL of the znodes.
     pub acl: Vec<Acl>,
     marks: Marks,
     known: Arc<Mutex<Option<Known>>>,
 }
 
-/// The data and the version of the node; `None` if there is none.
+/// The data and version of the znode; `None` if it does not exist.
 type Known = Option<(Bytes, i32)>;
 
-/// How often a client is overtaken before it stands in line.
+/// The number of conflicts after which a client joins the lock queue.
 const TRIES_MAX: u32 = 3;
 
 impl Value {
-    /// The value of a node.
+    /// The value that is stored in the znode at `path`.
     #[must_use]
     pub fn new(path: &str, acl: Vec<Acl>) -> Value {
         let marks = Marks::new(&format!("{path}-changes"));
@@ -46,8 +47,8 @@ impl Value {
         self.marks.is_empty()
     }
 
-    /// The machine that deletes what this session has left beside the node for its changes. Run it when
-    /// nobody uses the value here any more.
+    /// The recipe that deletes the marks that this session created for its updates. Run it when
+    /// this session no longer uses the value.
     #[must_use]
     pub fn clean(self) -> impl Recipe + 'static {
         Flow::new(|link| async move {
@@ -55,8 +56,9 @@ impl Value {
         })
     }
 
-    /// The machine that changes the value. `change` makes the new data from the present data, which is
-    /// `None` if there is no node. It may be called several times, and refuses by saying why.
+    /// The recipe that updates the value. `change` computes the new data from the current data,
+    /// which is `None` if the znode does not exist. It may be called several times, and can reject
+    /// the update by returning a reason.
     #[must_use]
     pub fn update(
         self,
@@ -88,7 +90,7 @@ impl Value {
             };
             let after = match change(before.as_ref().map(|(data, _)| data)) {
                 Ok(after) => after,
-                // The present data may be better.
+                // The cached data may be stale, so retry with the current data.
                 Err(_) if is_old => continue,
                 Err(why) => {
                     return Err(News::Failed(Loss::Unfit { path: self.path.clone(), why }));
@@ -112,7 +114,7 @@ impl Value {
         Err(News::Left)
     }
 
-    /// Writes the new data if nobody has changed the node, and returns its new version.
+    /// Writes the new data if the znode is unchanged, and returns its new version.
     async fn write(
         &self,
         link: &Link,
@@ -176,11 +178,12 @@ mod tests {
     use bytes::Bytes;
     use std::collections::BTreeMap;
 
-    /// Everybody adds one.
+    /// Every client increments the counter.
     #[derive(Default)]
     struct Count {
         values: BTreeMap<usize, Value>,
-        /// Those that were counted, and those whose session ended before anybody could know.
+        /// The increments that succeeded, and those whose session ended before the outcome was
+        /// known.
         done: usize,
         unknown: usize,
     }
@@ -201,7 +204,7 @@ mod tests {
             Box::new(world.judge.values[&at].clone().update(add_one, random))
         }
 
-        #[allow(clippy::wildcard_enum_match_arm)] // other news change nothing here
+        #[allow(clippy::wildcard_enum_match_arm)] // other updates are irrelevant here
         fn told(world: &mut World<Count>, at: usize, news: &News) {
             match news {
                 News::Updated { before, after, .. } => {
@@ -213,7 +216,7 @@ mod tests {
                     assert_eq!(*loss, Loss::Error(Error::SessionExpired));
                     world.judge.unknown += 1;
                 }
-                // A caller that has given up does not know either if the session is over.
+                // A cancelled increment also has an unknown outcome if the session has ended.
                 News::Left if world.clients[at].is_overdue => world.judge.unknown += 1,
                 _ => {}
             }

@@ -1,8 +1,8 @@
-//! A small ZooKeeper for the tests of recipes, by seed: servers that are behind, connections that are
-//! lost with writes on their way, sessions that end while their client sleeps, callers that give up
-//! at any moment, and people who delete nodes.
+//! A small, seeded model of ZooKeeper for testing recipes. It simulates lagging servers,
+//! connections that are lost with writes in flight, sessions that expire while their client is
+//! paused, callers that cancel at any moment, and operators who delete znodes.
 //!
-//! A [`Judge`] says which recipes run, and what must never happen.
+//! A [`Judge`] defines which recipes run, and which invariants must hold.
 
 mod client;
 mod server;
@@ -17,31 +17,31 @@ pub(super) use tree::{Node, children};
 use tree::{Tree, apply};
 use wire::{Acl, Id, perms};
 
-/// What a test says of its recipes.
+/// A test scenario: the recipes to run, and the checks on them.
 pub(super) trait Judge: Sized {
-    /// How many clients there are.
+    /// The number of clients.
     const CLIENTS: usize = 4;
-    /// One in so many of those who could give up while they hold nothing does.
+    /// A client that holds nothing cancels at one in this many opportunities.
     const PATIENCE: u64 = 1;
 
-    /// Of so many clients that could fall asleep or give up one does.
+    /// A client pauses or cancels at one in this many opportunities.
     const CALM: u64 = 1;
-    /// Of so many connections that could break one does.
+    /// A connection breaks at one in this many opportunities.
     const STEADY: u64 = 1;
 
     /// Makes the next recipe of a client.
     fn begin(world: &mut World<Self>, at: usize) -> Box<dyn Recipe>;
 
-    /// Judges what a client is told. `client.held` is as before.
+    /// Checks an update to a client. `client.held` has not been updated yet.
     fn told(world: &mut World<Self>, at: usize, news: &News);
 
-    /// Judges the world after each step.
+    /// Checks the invariants after each step.
     fn check(world: &World<Self>);
 
-    /// Does what other people do to the nodes.
+    /// Makes external changes to the znodes, as an operator would.
     fn meddle(_: &mut World<Self>) {}
 
-    /// Whether a client lets its recipe end when there are no more faults.
+    /// Whether a client stops its recipe in the final phase without faults.
     fn is_done(world: &World<Self>, at: usize) -> bool {
         world.clients[at].held.is_some()
     }
@@ -50,18 +50,18 @@ pub(super) trait Judge: Sized {
 pub(super) struct World<J> {
     pub(super) judge: J,
     pub(super) rng: Rng,
-    /// The nodes after each transaction.
+    /// The tree after each transaction.
     history: Vec<Rc<Tree>>,
     step: usize,
     pub(super) clients: Vec<Client>,
     pub(super) marks: Marks,
-    /// Whether the servers are older than 3.6, and so have no watches that stay.
+    /// Whether the servers are older than ZooKeeper 3.6, and so have no persistent watches.
     pub(super) is_old: bool,
-    /// Whether events say which transaction caused them, as those of servers from 3.9 on.
+    /// Whether events carry the zxid of their transaction, as they do from ZooKeeper 3.9 on.
     pub(super) tells_zxids: bool,
 }
 
-/// How often something happened that a test relies on.
+/// Coverage counters: how often each situation that a test relies on occurred.
 #[derive(Debug, Default)]
 pub(super) struct Marks {
     pub(super) held: usize,
@@ -71,18 +71,19 @@ pub(super) struct Marks {
     pub(super) unknown: usize,
 }
 
-/// A client has one session at a time, and the nodes of the last one are gone.
+/// The id can be reused: a client has one session at a time, and the ephemeral znodes of its
+/// previous session are deleted.
 fn session_id(at: usize) -> i64 {
     i64::try_from(at + 1).unwrap()
 }
 
-/// An access list for everybody.
+/// An ACL that grants all permissions to every client.
 pub(super) fn open() -> Vec<Acl> {
     let id = Id { scheme: "world".into(), id: "anyone".into() };
     vec![Acl { perms: perms::ALL, id }]
 }
 
-/// Runs this many worlds, and returns what was reached in all.
+/// Runs one simulation for each seed, and returns the summed coverage counters.
 pub(super) fn run<J: Judge>(seeds: u64, steps: usize, judge: impl Fn() -> J) -> Marks {
     let mut marks = Marks::default();
     for seed in 0..seeds {
@@ -115,22 +116,22 @@ impl<J: Judge> World<J> {
         }
     }
 
-    /// The newest nodes.
+    /// The newest tree.
     pub(super) fn now(&self) -> &Tree {
         self.history.last().unwrap()
     }
 
-    /// The nodes as a client's server had them when the client came to it, and since then.
+    /// The tree of a client's server when the client connected to it, and all later trees.
     pub(super) fn since_connected(&self, at: usize) -> &[Rc<Tree>] {
         &self.history[self.clients[at].connected..]
     }
 
-    /// The newest names in a folder.
+    /// The children of a znode in the newest tree.
     pub(super) fn names(&self, folder: &str) -> Vec<String> {
         children(self.now(), folder)
     }
 
-    /// The nodes at each moment since the client's recipe has begun.
+    /// Every tree since the client's recipe started.
     pub(super) fn since_begin(&self, at: usize) -> impl Iterator<Item = &Tree> {
         self.history[self.clients[at].begun..].iter().map(|tree| &**tree)
     }
@@ -139,7 +140,7 @@ impl<J: Judge> World<J> {
         u128::from(self.rng.next_u64()) << 64 | u128::from(self.rng.next_u64())
     }
 
-    /// Whether a client may rely on what it holds.
+    /// The resource that a client holds, if the client may rely on it.
     pub(super) fn holds(&self, at: usize) -> Option<&News> {
         self.clients[at].held.as_ref().filter(|_| !self.clients[at].is_overdue)
     }
@@ -159,7 +160,8 @@ impl<J: Judge> World<J> {
         self.tell(at, Fact::Begun);
     }
 
-    /// Tells the recipe a fact, as its host does: first that the session is in doubt.
+    /// Passes a fact to the recipe. Like the real host, it first reports if the session is in
+    /// doubt.
     fn tell(&mut self, at: usize, fact: Fact) {
         let client = &mut self.clients[at];
         let mut facts = vec![fact];
@@ -184,7 +186,7 @@ impl<J: Judge> World<J> {
                     || client.socket.iter().any(is_answer);
                 assert!(!is_under_way, "{n} is on its way");
                 if request.watcher_mut().is_some() {
-                    // The host forgets the watch that an earlier request of this number has set.
+                    // The host removes the watch that an earlier request with this id has set.
                     client.watches.retain(|watch| watch.n != n);
                     client.socket.retain(|sent| sent.fact != Fact::Changed(n));
                 }
@@ -203,14 +205,14 @@ impl<J: Judge> World<J> {
         }
     }
 
-    #[allow(clippy::wildcard_enum_match_arm)] // other news tell of nothing that is held
+    #[allow(clippy::wildcard_enum_match_arm)] // other updates do not affect holding
     fn note(&mut self, at: usize, news: News) {
         let client = &mut self.clients[at];
         match news {
             News::Held { .. } | News::HeldAll { .. } | News::Taken { .. } => {
                 assert!(!client.was_told, "it is held by a session that may be over");
                 self.marks.held += 1;
-                // A caller that has given it up does not use it.
+                // A caller that has stopped the recipe does not use the resource.
                 client.held = Some(news).filter(|_| !client.is_stopped);
             }
             News::Lost(loss) => {
@@ -224,7 +226,7 @@ impl<J: Judge> World<J> {
         }
     }
 
-    /// The server answers the next request.
+    /// The server responds to the next request.
     fn answer(&mut self, at: usize) {
         if !self.clients[at].has_session {
             return;
@@ -240,7 +242,7 @@ impl<J: Judge> World<J> {
         });
     }
 
-    /// The client reads what comes next.
+    /// The client reads the next message from its socket.
     fn read(&mut self, at: usize) {
         let client = &mut self.clients[at];
         let Some(Sent { fact, view, request, .. }) = client.socket.pop_front() else { return };
@@ -248,8 +250,8 @@ impl<J: Judge> World<J> {
         // One transaction may cause several events.
         let proven = if request.is_some() { view } else { view.saturating_sub(1) };
         client.proven = client.proven.max(proven);
-        // An answer to what was sent after the doubt began proves that the session lives, unless the
-        // client has slept for so long since that it has ended.
+        // A response to a request sent after the doubt began proves that the session is alive,
+        // unless the client has since been paused for so long that the session has expired.
         let is_recent = client.has_session && request.is_some_and(|(_, was_overdue)| was_overdue);
         if client.is_overdue && is_recent {
             client.is_overdue = false;
@@ -260,9 +262,9 @@ impl<J: Judge> World<J> {
         self.tell(at, fact);
     }
 
-    /// The connection is lost, with what the client has not read, after the server has done some of
-    /// what is on its way. Reads are sent again to another server, which may be behind. The watches
-    /// that the client knows of are set again there, and tell what was missed.
+    /// Breaks the connection after the server has executed some of the requests in flight. Messages
+    /// that the client has not read are lost. Reads are retried on another server, which may lag.
+    /// The client's watches are registered again there, and fire for missed changes.
     fn cut(&mut self, at: usize) {
         for _ in 0..self.rng.below(3) {
             self.answer(at);
@@ -275,9 +277,9 @@ impl<J: Judge> World<J> {
                     lost.push((n, request, was_overdue));
                 }
                 (_, _, Some(watch)) => client.watches.push(watch),
-                // Nobody tells it again.
+                // An event of a persistent watch is not redelivered.
                 (Fact::Event(..), ..) => {}
-                // The outcome of an earlier connection, which the client knows already.
+                // An outcome from an earlier connection, which the client already knows.
                 (fact, ..) => client.socket.push_back(Sent::alone(fact, sent.view)),
             }
         }
@@ -302,7 +304,7 @@ impl<J: Judge> World<J> {
         client.fire(&self.history[client.proven], &self.history[client.view], 0);
     }
 
-    /// The servers end a session that was in doubt.
+    /// The servers expire a session that was in doubt.
     fn expire(&mut self, at: usize) {
         if self.clients[at].is_overdue && self.clients[at].has_session {
             self.clients[at].has_session = false;
@@ -317,7 +319,7 @@ impl<J: Judge> World<J> {
         }
     }
 
-    /// The client learns that its session is over, and opens another one.
+    /// The client learns that its session has expired, and opens a new one.
     fn renew(&mut self, at: usize) {
         if !self.clients[at].has_session {
             self.clients[at].asked.clear();
@@ -370,11 +372,12 @@ impl<J: Judge> World<J> {
     fn stop(&mut self, at: usize) {
         self.clients[at].is_stopped = true;
         self.tell(at, Fact::Stopped);
-        // From here on the caller does not rely on it.
+        // From now on the caller does not rely on the resource.
         self.clients[at].held = None;
     }
 
-    /// Without faults everybody gets their turn, and no ephemeral node stays behind.
+    /// Runs without faults, and checks that every recipe finishes and no ephemeral znode is left
+    /// behind.
     fn settle(mut self) -> Marks {
         for at in 0..self.clients.len() {
             self.expire(at);
@@ -398,7 +401,7 @@ impl<J: Judge> World<J> {
         }
         let waiting = self.clients.iter().filter(|client| client.recipe.is_some()).count();
         assert_eq!(waiting, 0, "somebody waits for ever: {:?}", self.now().keys());
-        // Marks serve a session as long as it lives.
+        // Marks are kept for the lifetime of their session.
         let is_left = |path: &str, node: &Node| node.owner.is_some() && !path.contains("/mark-");
         let left = self.now().iter().filter(|(path, node)| is_left(path, node));
         assert_eq!(left.count(), 0, "nodes stay behind: {:?}", self.now());

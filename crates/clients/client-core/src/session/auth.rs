@@ -1,6 +1,8 @@
-//! Credentials: sent once on every link, before anything else, and for as long as the session lives.
+//! Credentials. For the lifetime of the session, they are sent once on every connection, before any
+//! other request.
 //!
-//! Servers answer them in order, but beside the queue of requests. One refusal ends the session.
+//! Servers respond to auth requests in order, but separately from other requests. A single
+//! rejection ends the session.
 
 use super::link::frame;
 use super::{AUTHS_MAX, Ctx, Output, Phase, Session};
@@ -11,20 +13,21 @@ use bytes::Bytes;
 use jute::{put_buffer, put_int, put_string};
 use wire::{OpCode, xid};
 
-/// Credentials, and who waits for them to be accepted.
+/// Credentials, and the requests that wait for them to be accepted.
 #[derive(Debug)]
 pub(super) struct Auth {
     scheme: String,
     credentials: Bytes,
     pub(super) waiting: Vec<(Ctx, Option<Time>)>,
-    /// Whether this link's server has accepted them.
+    /// Whether the server of the current connection has accepted them.
     pub(super) accepted: bool,
 }
 
-/// The scheme by which a session says how it wants its reads: credentials that prove nothing.
-/// Servers of Quorate know it; every other refuses it.
+/// A pseudo auth scheme with which a session selects its read consistency. It authenticates
+/// nothing. Quorate servers support it; all other servers reject it.
 pub const READS_SCHEME: &str = "reads";
-/// With [`READS_SCHEME`]: a read shows all that was acknowledged to anybody before it.
+/// With [`READS_SCHEME`]: a read reflects every write that was acknowledged to any client before
+/// the read started.
 pub const LINEARIZABLE_READS: &str = "linearizable";
 
 impl Session {
@@ -48,7 +51,7 @@ impl Session {
         Ok(())
     }
 
-    /// Sends credentials that were just noted, unless they are known already.
+    /// Sends newly recorded credentials, unless they are already accepted or in flight.
     pub(super) fn offer_auth(&mut self, now: Time, ctx: Ctx, out: &mut Vec<Output>) {
         let waits = |auth: &Auth| auth.waiting.iter().any(|(c, _)| *c == ctx);
         let Some(i) = self.auths.iter().position(waits) else { return };

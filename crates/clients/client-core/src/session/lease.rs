@@ -1,32 +1,33 @@
-//! How long the session is certain to live, as far as this client can know.
+//! A lower bound on the session's lifetime, computed by the client.
 //!
-//! A server ends a session when it has heard nothing of it for the session time-out. It heard a
-//! request at the earliest when that was sent, and an answer proves that it did. So the session
-//! lives at least as long as the time-out after the sending of the last request that was answered,
-//! whatever has become of the connection since.
+//! A server expires a session when it has received nothing from it for the session timeout. A
+//! response proves that the server received the request, and it cannot have received it before it
+//! was sent. The session therefore lives for at least one timeout after the client sent the last
+//! request that got a response, whatever has happened to the connection since.
 
 use super::Session;
 use base::Time;
 use wire::xid;
 
-/// What is known of when servers heard this client.
+/// What the client knows about when a server last received a request from it.
 #[derive(Debug)]
 pub(super) struct Lease {
-    /// When the last request was sent that was answered since.
+    /// The send time of the last request that got a response.
     heard: Time,
-    /// When the connect request of the present connection was sent.
+    /// The send time of the current connection's connect request.
     connecting: Time,
-    /// The request whose answer moves `heard` next, and when it was sent. One is enough: while it is
-    /// on its way, others could move `heard` by no more than its round trip.
+    /// The request whose response will advance `heard` next, and its send time. Tracking one
+    /// request is enough: while it is in flight, others could advance `heard` by at most its
+    /// round-trip time.
     asked: Option<(Asked, Time)>,
-    /// How many pings are on their way.
+    /// The number of pings in flight.
     pings: u32,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Asked {
     Request(i32),
-    /// The ping that is answered after so many others. All have the same number on the wire.
+    /// The ping at this position among the pings in flight. All pings have the same xid.
     Ping(u32),
 }
 
@@ -35,7 +36,7 @@ impl Lease {
         Lease { heard: now, connecting: now, asked: None, pings: 0 }
     }
 
-    /// A connection is open, and the connect request leaves.
+    /// Records that the connect request is being sent on a new connection.
     pub(super) fn connects(&mut self, now: Time) {
         *self = Lease { connecting: now, ..Lease::new(self.heard) };
     }
@@ -73,12 +74,13 @@ impl Lease {
 }
 
 impl Session {
-    /// Until when no server can have ended the session that knows what the server of this connection
-    /// knows. One that has lost its leader knows too much: see [`Recipes::certain_until`].
+    /// The time until which the session cannot have expired, according to the server of the current
+    /// connection. That is too optimistic if the server has lost contact with its leader: see
+    /// [`Recipes::certain_until`].
     ///
     /// [`Recipes::certain_until`]: crate::Recipes::certain_until
     ///
-    /// A fiftieth of the time-out is taken off, since the clocks of two machines differ.
+    /// The timeout is reduced by 2% to allow for clock drift between machines.
     #[must_use]
     pub fn certain_until(&self) -> Time {
         self.lease.heard + (self.timeout - self.timeout / 50)

@@ -1,13 +1,13 @@
-//! The connection of a session: the handshake, what comes in, pings, the loss of the connection,
-//! and the search for a server that takes writes.
+//! The connection of a session: the handshake, incoming frames, pings, connection loss, and the
+//! search for a read-write server.
 //!
-//! After the handshake the client logs in if it is to, and sends its credentials, then its watches,
-//! then the queue.
+//! After the handshake the client authenticates with SASL if configured. It then sends its
+//! credentials, its watches and the queued requests, in that order.
 //!
-//! Watches are set again together with a zxid, and the server reports what has changed since. That
-//! must not be the highest zxid that was seen: one transaction can cause several events, so an
-//! event proves only that those of *earlier* transactions have come. And while watches are being
-//! set again, no event proves anything until the last of these requests is answered.
+//! Watches are re-registered together with a zxid, and the server reports the changes since then.
+//! That zxid must not be the highest one seen: one transaction can cause several events, so an
+//! event proves only that the events of *earlier* transactions have arrived. During
+//! re-registration, events prove nothing until the last setWatches request has its response.
 
 use super::requests::{Pending, Work};
 use super::{
@@ -33,7 +33,7 @@ impl Session {
         self.timers.set(Timer::Handshake, now + self.hosts.handshake_time(self.timeout));
     }
 
-    /// Opens or renews the session on a link that is up.
+    /// Opens or resumes the session on a newly established connection.
     pub(super) fn open(&mut self, now: Time, link: LinkId, out: &mut Vec<Output>) {
         if !matches!(self.phase, Phase::Dialing(dialed) if dialed == link) {
             return;
@@ -78,7 +78,7 @@ impl Session {
         }
     }
 
-    /// The server's answer to the handshake.
+    /// Handles the server's connect response.
     fn welcome(&mut self, now: Time, link: LinkId, frame: &Bytes, out: &mut Vec<Output>) {
         let Ok(answer) = ConnectResponse::decode(&mut Reader::new(frame)) else {
             return self.drop_link(now, out);
@@ -111,7 +111,7 @@ impl Session {
         }
     }
 
-    /// The connection is ready: what waits for it is sent.
+    /// Marks the connection as ready, and sends the credentials, watches and queued requests.
     pub(super) fn serve(&mut self, now: Time, live: Live, out: &mut Vec<Output>) {
         let read_only = live.read_only;
         self.timers.clear(Timer::Handshake);
@@ -171,7 +171,7 @@ impl Session {
             2 => (EventType::NodeDeleted, EventKind::Deleted),
             3 => (EventType::NodeDataChanged, EventKind::DataChanged),
             4 => (EventType::NodeChildrenChanged, EventKind::ChildrenChanged),
-            // Later servers may have further events, for which no watcher here can wait.
+            // Newer servers may add event types, which no watcher of this client waits for.
             _ => return,
         };
         let shown = self.config.servers.chroot.strip(&path).to_owned();
@@ -180,7 +180,7 @@ impl Session {
         }
     }
 
-    /// All events of transactions up to `zxid` have come.
+    /// Records that all events of transactions up to `zxid` have arrived.
     fn note_complete(&mut self, zxid: i64) {
         if matches!(&self.phase, Phase::Live(live) if live.restoring == 0) {
             self.watched_zxid = self.watched_zxid.max(zxid);
@@ -188,7 +188,7 @@ impl Session {
     }
 
     fn take_reply(&mut self, now: Time, header: ReplyHeader, frame: &Bytes, out: &mut Vec<Output>) {
-        // A server answers in order. After any other answer nothing can be matched any more.
+        // Responses arrive in request order. After an unexpected xid they cannot be matched.
         let sent = match self.in_flight.pop_front() {
             Some(sent) if sent.xid == header.xid => sent,
             Some(sent) => {
@@ -256,7 +256,7 @@ impl Session {
         self.send_pending(now, pending, out);
     }
 
-    /// Gives up the link.
+    /// Closes the connection.
     pub(super) fn drop_link(&mut self, now: Time, out: &mut Vec<Output>) {
         if let Some(link) = self.link() {
             out.push(Output::Hangup { link });
@@ -264,7 +264,8 @@ impl Session {
         }
     }
 
-    /// The link is gone: settles what was in flight and plans the next dial.
+    /// Handles a connection loss: settles the requests in flight and schedules the next connection
+    /// attempt.
     pub(super) fn lose_link(&mut self, now: Time, out: &mut Vec<Output>) {
         let phase = std::mem::replace(&mut self.phase, Phase::Waiting);
         for timer in [Timer::Handshake, Timer::Silence, Timer::Ping, Timer::Probe] {
@@ -303,7 +304,7 @@ impl Session {
         live.probe_wait = (live.probe_wait * 2).min(PROBE_WAIT.1);
     }
 
-    /// Moves from a read-only server to one that takes writes.
+    /// Handles a probe result: moves from a read-only server to a read-write server.
     pub(super) fn probed(
         &mut self,
         now: Time,
@@ -338,7 +339,7 @@ pub(super) fn seal(bytes: &mut [u8]) {
 }
 
 fn set_watches_frame(zxid: i64, lists: &PathLists<'_>) -> Vec<u8> {
-    // Servers before 3.6 know only the three kinds that are used up.
+    // Servers before ZooKeeper 3.6 know only the three kinds of one-time watches.
     let lasting = lists[3..].iter().any(|list| !list.is_empty());
     let (op, count) = if lasting { (OpCode::SetWatches2, 5) } else { (OpCode::SetWatches, 3) };
     frame(xid::SET_WATCHES, op, |out| {

@@ -1,8 +1,9 @@
-//! The login by SASL, which a connection begins with: requests wait until it is over.
+//! SASL authentication at the start of a connection. Requests wait until it is complete.
 //!
-//! The tokens go in requests of their own, and nothing else is on its way meanwhile. A refusal ends
-//! the session: on another server, too, the password would be the same.
-//! Source: ZooKeeper's client. Deviation: there a client that is refused may go on without identity.
+//! Each token is sent in its own request, and no other request is in flight meanwhile. A rejection
+//! ends the session, because the password would be the same on any other server.
+//! Source: ZooKeeper's client.
+//! Deviation: ZooKeeper's client may continue unauthenticated after a rejection.
 
 use super::link::frame;
 use super::{Live, Output, Phase, Session};
@@ -13,14 +14,14 @@ use jute::{Decode, Reader, put_buffer};
 use sasl::{Initiator, Reply};
 use wire::{ErrorCode, OpCode, ReplyHeader};
 
-/// A login under way.
+/// A SASL exchange in progress.
 #[derive(Debug)]
 pub(super) struct Exchange {
     client: Box<dyn Initiator>,
     user: String,
-    /// The request whose answer has the server's next token.
+    /// The xid of the request whose response carries the server's next token.
     xid: i32,
-    /// Whether the server has answered with a token yet.
+    /// Whether the server has sent a token yet.
     is_answered: bool,
 }
 
@@ -31,7 +32,7 @@ impl Exchange {
 }
 
 impl Session {
-    /// Begins the login of a connection on which the server has opened the session.
+    /// Starts authentication on a connection on which the server has opened the session.
     pub(super) fn log_in(
         &mut self,
         now: Time,
@@ -58,7 +59,7 @@ impl Session {
         self.send(now, link, bytes, out);
     }
 
-    /// The server's answer to a token.
+    /// Handles the server's response to a token.
     pub(super) fn take_token(&mut self, now: Time, bytes: &Bytes, out: &mut Vec<Output>) {
         let phase = std::mem::replace(&mut self.phase, Phase::Waiting);
         let Phase::LoggingIn(live, mut exchange) = phase else {
@@ -94,8 +95,8 @@ fn answer(exchange: &mut Exchange, token: Option<&[u8]>) -> Result<Reply, String
             exchange.is_answered = true;
             exchange.client.step(token).map_err(|error| error.to_string())
         }
-        // Where the client has the last word, this is the end. Servers that keep clients whose login
-        // fails say no more than this either.
+        // If the client sends the last token, an empty response completes the exchange. A server
+        // that keeps clients after a failed authentication sends the same response.
         None if exchange.is_answered => {
             exchange.client.step(&[]).map_err(|_| exchange.client.refusal().to_owned())
         }

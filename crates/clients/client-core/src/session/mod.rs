@@ -1,11 +1,18 @@
 //! One session with an ensemble, over one connection at a time.
 //!
-//! Invariants: requests are sent in the order of their submission, and `queue` is empty while the
-//! session is served; a write is sent once; what is in `in_flight` is answered in that order, or
-//! gets its outcome when the connection is lost. Source: ZooKeeper's client. Deviations: nothing is
-//! sent before the handshake's answer, so that a refused session leaves no outcome unknown; what
-//! was queued survives a lost link; reads in flight are sent again; see [`link`] for the zxid that
-//! watches are set again with.
+//! Invariants:
+//! - Requests are sent in submission order, and `queue` is empty while the session is connected.
+//! - A write is sent only once.
+//! - The requests in `in_flight` get their responses in that order, or are settled when the
+//!   connection is lost.
+//!
+//! Source: ZooKeeper's client.
+//!
+//! Deviations:
+//! - Nothing is sent before the connect response arrives, so a rejected session leaves no outcome
+//!   unknown.
+//! - Queued requests survive a connection loss, and reads in flight are retried.
+//! - Watches are re-registered with a different zxid; see [`link`].
 
 mod auth;
 mod lease;
@@ -32,131 +39,132 @@ use requests::Pending;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-/// The caller's number for a request. No two outstanding requests may have the same one.
+/// A request's id, chosen by the caller. It must be unique among outstanding requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Ctx(pub u64);
 
-/// The number of one attempt to connect. A session uses each only once, so what a driver reports
-/// late is never taken for another connection.
+/// The id of one connection attempt. A session never reuses an id, so a late report from the driver
+/// cannot be mistaken for one about another connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct LinkId(pub u64);
 
 /// The events that a driver reports to the session: time, connections and the caller's requests.
 #[derive(Debug)]
 pub enum Input {
-    /// The time that [`Machine::deadline`] named has come.
+    /// The time returned by [`Machine::deadline`] has been reached.
     TimerExpired,
-    /// The next connection begins with this login by SASL. It comes before `Connected`, because a
-    /// ticket for the server may have to be had first. The session then has the identity `sasl:`
-    /// with the name of the user. A refusal ends it with [`Error::LoginRefused`].
+    /// The SASL authentication for the next connection. The driver passes it before `Connected`,
+    /// because it may first have to obtain a ticket for the server. On success the session has the
+    /// identity `sasl:` followed by the user name. A rejection ends the session with
+    /// [`Error::LoginRefused`].
     Login {
-        /// The name of the user, for errors.
+        /// The user name, for error messages.
         user: String,
-        /// The client's side of the login.
+        /// The client side of the SASL exchange.
         login: Box<dyn sasl::Initiator>,
     },
     /// A connection that [`Output::Dial`] asked for is open.
     Connected {
-        /// The number from `Dial`.
+        /// The id from `Dial`.
         link: LinkId,
     },
     /// A connection that [`Output::Dial`] asked for could not be made.
     ConnectFailed {
-        /// The number from `Dial`.
+        /// The id from `Dial`.
         link: LinkId,
     },
-    /// A connection has broken, or what came on it cannot be cut into frames.
+    /// A connection has broken, or its bytes cannot be split into frames.
     Disconnected {
-        /// The number of the connection.
+        /// The id of the connection.
         link: LinkId,
     },
-    /// The host has closed a connection because the next frame on it is too large.
+    /// The driver has closed a connection because the next incoming frame is too large.
     Oversized {
-        /// The number of the connection.
+        /// The id of the connection.
         link: LinkId,
         /// The frame's size in bytes.
         size: usize,
-        /// The host's limit in bytes.
+        /// The driver's limit in bytes.
         limit: usize,
     },
-    /// A whole frame has come from the server.
+    /// A complete frame has arrived from the server.
     Received {
-        /// The connection that it came on.
+        /// The connection on which it arrived.
         link: LinkId,
-        /// Its contents, without the length before them.
+        /// The frame's payload, without the length prefix.
         frame: Bytes,
     },
-    /// A caller makes a request. Exactly one [`Output::Completed`] answers it, unless it is
+    /// A caller submits a request. It results in exactly one [`Output::Completed`], unless it is
     /// cancelled.
     Submitted {
-        /// The number under which its outcome is reported.
+        /// The id under which its outcome is reported.
         ctx: Ctx,
-        /// The request itself. It is checked before it is sent.
+        /// The request. It is validated before it is sent.
         request: Request,
-        /// When the caller gives up waiting; `None` waits as long as the session lives.
+        /// When the request times out; `None` waits as long as the session lives.
         deadline: Option<Time>,
     },
-    /// A caller no longer waits for its request. If it was not sent yet, it never is; its outcome
-    /// is not reported.
+    /// A caller cancels its request. If the request has not been sent yet, it never will be. Its
+    /// outcome is not reported.
     Cancelled {
-        /// The number of the request.
+        /// The id of the request.
         ctx: Ctx,
     },
-    /// Nobody reads the events of this watcher any more. The server is told to remove the watch if
-    /// no other watcher shares it.
+    /// The caller no longer reads this watcher's events. The session removes the watch from the
+    /// server unless another watcher shares it.
     Unwatched {
-        /// The number of the watcher.
+        /// The id of the watcher.
         watcher: WatcherId,
     },
-    /// A server has answered [`Output::Probe`], or could not be reached.
+    /// A server has responded to [`Output::Probe`], or could not be reached.
     Probed {
-        /// The server that was asked.
+        /// The server that was probed.
         host: Host,
-        /// Whether it serves writes; false also if it did not answer.
+        /// Whether the server accepts writes; false if it did not respond.
         read_write: bool,
     },
     /// The caller wants to end the session.
     CloseRequested,
 }
 
-/// What the session wants the driver to do, in this order.
+/// The commands that the driver must execute, in the order in which they are returned.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Output {
     /// Connect to a server, and report `Connected` or `ConnectFailed`.
     Dial {
-        /// The number under which the connection is reported.
+        /// The id under which the driver reports on the connection.
         link: LinkId,
-        /// The server. Its name is to be resolved anew each time.
+        /// The server. The driver must resolve its name again for each attempt.
         host: Host,
     },
-    /// Close a connection, or stop trying to make it. Nothing more about it is expected.
+    /// Close a connection, or abort the attempt. The driver need not report anything more about it.
     Hangup {
-        /// The number of the connection.
+        /// The id of the connection.
         link: LinkId,
     },
-    /// Send these bytes, behind all that were sent before.
+    /// Send these bytes after all bytes sent earlier.
     Send {
         /// The connection to send them on.
         link: LinkId,
         /// One or more whole frames, with their lengths.
         bytes: Vec<u8>,
     },
-    /// Ask a server whether it serves writes, by the command `isro` on a connection of its own, and
-    /// report `Probed`. The session does so while it is connected to a read-only server.
+    /// Check whether a server accepts writes, by sending `isro` on a separate connection, and
+    /// report `Probed`. The session probes while it is connected to a read-only server.
     Probe {
-        /// The server to ask.
+        /// The server to probe.
         host: Host,
     },
     /// The outcome of a request.
     Completed {
-        /// The number of the request.
+        /// The id of the request.
         ctx: Ctx,
-        /// The answer, or why there is none. The error says whether a write may have been done.
+        /// The response or the error. The error says whether a write may have been applied.
         outcome: Result<Reply, Error>,
     },
     /// An event for a watcher.
     Event {
-        /// The number of the watcher.
+        /// The id of the watcher.
         watcher: WatcherId,
         /// The change that the watcher waited for.
         event: Event,
@@ -178,48 +186,52 @@ pub enum Output {
 pub enum State {
     /// No server has opened the session yet.
     Connecting,
-    /// The session has a server that answers reads and writes.
+    /// The session is connected to a server that serves reads and writes.
     Connected,
-    /// The session has a server that has lost its quorum: it answers reads, which may be old, and
-    /// refuses writes.
+    /// The session is connected to a server that has lost its quorum. That server serves reads,
+    /// which may be stale, and rejects writes.
     ReadOnly,
-    /// The connection is lost. The session may still live or be over: only a server knows. A client
-    /// that holds a lock must not rely on it now.
+    /// The connection is lost. Only a server knows whether the session has expired. A client that
+    /// holds a lock must not rely on it in this state.
     Suspended,
-    /// A server has said that the session is over, or [`Config::expire_unheard_after`] has ended
-    /// it. Final.
+    /// A server has reported the session as expired, or [`Config::expire_unheard_after`] has
+    /// elapsed. Final.
     Expired,
-    /// A server has refused credentials, a login, or the wish for linearizable reads. Final.
+    /// A server has rejected credentials, SASL authentication, or the request for linearizable
+    /// reads. Final.
     AuthFailed,
     /// The caller has ended the session. Final.
     Closed,
 }
 
 impl State {
-    /// Whether the session is over for good. Another one needs a new [`Session`].
+    /// Whether the session has ended permanently. To continue, the caller must create a new
+    /// [`Session`].
     #[must_use]
     pub const fn is_final(self) -> bool {
         matches!(self, State::Expired | State::AuthFailed | State::Closed)
     }
 }
 
-/// The timers of a session. Setting one again moves it.
+/// The timers of a session. Setting a timer again reschedules it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Timer {
-    /// The pause before the next attempt to connect is over.
+    /// The backoff before the next connection attempt has elapsed.
     Redial,
     /// A server has not accepted the connection, or not opened the session, in time.
     Handshake,
-    /// The server has been silent for two thirds of the session time-out: another one must be found
-    /// before the session expires.
+    /// The server has been silent for two thirds of the session timeout, so the client must find
+    /// another server before the session expires.
     Silence,
-    /// Nothing was sent for a third of the session time-out: a ping keeps the session alive.
+    /// Nothing has been sent for a third of the session timeout, so a ping must keep the session
+    /// alive.
     Ping,
-    /// While the server is read-only: the next one is asked whether it serves writes.
+    /// While the server is read-only: time to probe whether the next server accepts writes.
     Probe,
-    /// The earliest deadline of a request has come.
+    /// The earliest request deadline has been reached.
     Request,
-    /// No server was heard for [`Config::expire_unheard_after`], so the session is given up.
+    /// No server has responded for [`Config::expire_unheard_after`], so the session is treated as
+    /// expired.
     Unheard,
 }
 
@@ -227,55 +239,55 @@ enum Timer {
 #[derive(Debug)]
 struct Live {
     link: LinkId,
-    /// When the server opened the session here. A connection that is lost soon counts as a failure
-    /// of its server.
+    /// When the server opened the session on this connection. A short-lived connection counts as a
+    /// failure of its server.
     since: Time,
     /// Whether the server has lost its quorum.
     read_only: bool,
-    /// How many requests that set watches again are not answered yet. Until then no event proves
-    /// that earlier ones were seen.
+    /// The number of setWatches requests in flight. While there are any, an event does not prove
+    /// that earlier events were received.
     restoring: usize,
     /// Whether the request that ends the session was sent.
     closing: bool,
-    /// The pause before the next probe; it doubles each time.
+    /// The delay before the next probe; it doubles each time.
     probe_wait: Duration,
-    /// How far behind the present server in the list the next one to be probed is.
+    /// The position in the host list of the server to probe, relative to the current server.
     probe_step: usize,
 }
 
 /// The stages of a connection to a server.
 #[derive(Debug)]
 enum Phase {
-    /// There is none, and the next attempt is not due yet.
+    /// There is no connection, and the next attempt is not due yet.
     Waiting,
     /// The driver is connecting.
     Dialing(LinkId),
-    /// The request to open or renew the session was sent.
+    /// The request to open or resume the session has been sent.
     Handshaking(LinkId),
-    /// The server has opened the session, and this connection logs in.
+    /// The server has opened the session, and SASL authentication is in progress.
     LoggingIn(Live, Exchange),
     /// The session is served.
     Live(Live),
-    /// The session is over. Every further request fails with this error.
+    /// The session has ended. Every further request fails with this error.
     Ended(Error),
 }
 
-/// The most credentials that one session may hold.
+/// The maximum number of credentials per session.
 const AUTHS_MAX: usize = 64;
-/// A connection that is lost sooner than this counts as a failure of its server, so that the next
-/// attempt comes after a pause.
+/// A connection that is lost sooner than this counts as a failure of its server, so that
+/// reconnection backs off.
 const STABLE_AFTER: Duration = Duration::from_secs(1);
-/// The longest time without a ping, however long the session time-out is. ZooKeeper's clients have
-/// the same.
+/// The maximum interval between pings, however long the session timeout is. ZooKeeper's clients use
+/// the same value.
 const PING_INTERVAL_MAX: Duration = Duration::from_secs(10);
-/// The shortest and the longest value of the pause after no server could be reached. Within them it
-/// is a sixth of the session time-out.
+/// The lower and upper bound on the maximum reconnect backoff. Within these bounds it is a sixth of
+/// the session timeout.
 const BACKOFF_MAX: (Duration, Duration) = (Duration::from_millis(10), Duration::from_secs(1));
-/// The first and the longest pause between two probes while the server is read-only.
+/// The initial and the maximum delay between probes while the server is read-only.
 const PROBE_WAIT: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(60));
 
-/// One session with an ensemble. It goes from server to server, and ends when a server says so or
-/// the caller closes it.
+/// One session with an ensemble. It fails over between servers, and ends when a server reports that
+/// it has expired or the caller closes it.
 ///
 /// ```text
 /// submitted -> queue ------> in_flight ----> Completed
@@ -291,47 +303,48 @@ pub struct Session {
     timers: Timers<Timer>,
     /// The session's id and password, once a server has opened it.
     identity: Identity,
-    /// Whether a server that takes writes has ever held the session. If not, no other server knows
-    /// it, and it cannot be renewed.
+    /// Whether a read-write server has ever served the session. If not, no other server knows the
+    /// session, and it cannot be resumed.
     seen_read_write: bool,
-    /// The session time-out that the server has granted; before that, the one to ask for.
+    /// The session timeout that the server has granted or, until then, the requested timeout.
     timeout: Duration,
-    /// The highest zxid in any reply or event. A server that is behind it must not serve this
-    /// session, or the client would see the past again.
+    /// The highest zxid in any reply or event. A server that lags behind it must not serve this
+    /// session, or the client would see older state again.
     last_zxid: i64,
-    /// All events up to this zxid have come. Watches are set again from here, so that the server
-    /// reports what was missed.
+    /// All events up to this zxid have arrived. Watches are re-registered with it, so that the
+    /// server reports missed changes.
     watched_zxid: i64,
-    /// The last time at which any server was heard.
+    /// When a frame was last received from any server.
     last_heard: Time,
     lease: Lease,
-    /// The number of the next connection.
+    /// The id of the next connection.
     next_link: u64,
-    /// The number of the next request on the wire.
+    /// The xid of the next request.
     next_xid: i32,
     /// The position of the next request in the order of submission.
     next_seq: u64,
     /// Requests that wait for a connection, in the order of submission. Empty while the session is
     /// served.
     queue: VecDeque<Pending>,
-    /// Requests that were sent and are not answered, in the order in which the answers must come.
+    /// Requests that were sent and await a response, in the order in which the responses must
+    /// arrive.
     in_flight: VecDeque<Pending>,
-    /// For each caller's request its position in the order of submission, by which it is found in
-    /// the two queues.
+    /// The submission position of each caller's request, by which the request is found in the two
+    /// queues.
     places: BTreeMap<Ctx, u64>,
     /// The requests that have a deadline, the earliest first.
     deadlines: BTreeSet<(Time, Ctx)>,
     /// All credentials of the session. They are sent again on each new connection.
     auths: Vec<Auth>,
-    /// Which of them were sent and are not answered, oldest first.
+    /// The indexes of the credentials that await a response, oldest first.
     auths_in_flight: VecDeque<usize>,
-    /// The login that the next connection begins with.
+    /// The SASL exchange for the next connection.
     login: Option<Exchange>,
     watches: Watches,
 }
 
 impl Session {
-    /// A session that wants to connect at `now`.
+    /// A session that starts to connect at `now`.
     #[must_use]
     pub fn new(config: Config, now: Time) -> Session {
         let mut timers = Timers::default();
@@ -363,32 +376,33 @@ impl Session {
         }
     }
 
-    /// The present state.
+    /// The current state.
     #[must_use]
     pub fn state(&self) -> State {
         self.state
     }
 
-    /// What another client needs to take the session over; the id is 0 while there is no session.
+    /// The credentials with which another client can take over the session. The id is 0 until a
+    /// session is open.
     #[must_use]
     pub fn identity(&self) -> Identity {
         self.identity
     }
 
-    /// The session time-out that the server has granted; before that, the one that is asked for.
+    /// The session timeout that the server has granted or, until then, the requested timeout.
     #[must_use]
     pub fn timeout(&self) -> Duration {
         self.timeout
     }
 
-    /// How many requests are queued or not answered. Cancelled ones count as long as their answers
-    /// are to come.
+    /// How many requests are queued or in flight. A cancelled request counts until its response
+    /// arrives.
     #[must_use]
     pub fn outstanding(&self) -> usize {
         self.queue.len() + self.in_flight.len()
     }
 
-    /// Why the session is over, if it is.
+    /// Why the session has ended, if it has.
     #[must_use]
     pub fn ending(&self) -> Option<&Error> {
         if let Phase::Ended(error) = &self.phase { Some(error) } else { None }
@@ -433,14 +447,14 @@ impl Session {
                 self.send_close(now, out);
             }
             Phase::Live(_) | Phase::Ended(_) => {}
-            // Without a connection no server learns of it: there the session ends by its time-out.
+            // Without a connection no server is notified, and the session expires by its timeout.
             Phase::Waiting | Phase::Dialing(_) | Phase::Handshaking(_) | Phase::LoggingIn(..) => {
                 self.end(Error::Closed, out);
             }
         }
     }
 
-    /// Ends the session for ever: everything outstanding is settled with `error`.
+    /// Ends the session permanently, and fails all outstanding requests with `error`.
     fn end(&mut self, error: Error, out: &mut Vec<Output>) {
         if let Some(link) = self.link() {
             out.push(Output::Hangup { link });

@@ -1,12 +1,13 @@
 //! Requests, from their submission to their outcome.
 //!
 //! ```text
-//! the request           its time is over           the connection is lost
-//! was not sent          fails, nothing was done    waits for the next connection
-//! is a read on its way  fails                      is sent again, a few times at most
-//! is a write on its way fails, was perhaps done    fails, was perhaps done
+//! the request is     on timeout                 on connection loss
+//! not yet sent       fails, had no effect       waits for the next connection
+//! a read in flight   fails                      is retried, a limited number of times
+//! a write in flight  fails, outcome unknown     fails, outcome unknown
 //! ```
-//! Removals of watches are done when the connection is lost, for the server's watches end with it.
+//! A watch removal succeeds on connection loss, because the server's watches end with the
+//! connection.
 
 use super::link::seal;
 use super::watching::Removal;
@@ -19,16 +20,16 @@ use bytes::Bytes;
 use std::collections::VecDeque;
 use wire::{ErrorCode, xid};
 
-/// What a request does, as far as its outcome goes.
+/// The kind of a request, which determines how its outcome is handled.
 #[derive(Debug)]
 pub(super) enum Work {
-    /// May be sent again; may set a watch.
+    /// May be retried; may set a watch.
     Read(Option<Registration>),
-    /// Is sent once.
+    /// Is sent only once.
     Write,
-    /// Takes local watchers out when it is answered, or when the link is lost.
+    /// Removes local watchers when the response arrives or the connection is lost.
     Remove(Removal),
-    /// Sets watches again.
+    /// Re-registers watches.
     SetWatches,
     /// Ends the session.
     Close,
@@ -37,23 +38,25 @@ pub(super) enum Work {
 /// A request from its submission to its outcome.
 #[derive(Debug)]
 pub(super) struct Pending {
-    /// Position in the order of submission; 0 for what precedes all requests on a link.
+    /// Position in submission order; 0 for internal requests that precede all others on a
+    /// connection.
     pub(super) seq: u64,
-    /// Who waits; nobody if it was cancelled or is our own.
+    /// The caller's id; `None` if the request was cancelled or is internal.
     ctx: Option<Ctx>,
     /// 0 before it is sent.
     pub(super) xid: i32,
-    /// With length and header; the xid is written when it is sent. Empty once it cannot be needed.
+    /// The frame, with length and header. The xid is filled in on sending. Empty once it cannot be
+    /// needed again.
     frame: Vec<u8>,
     expect: Expect,
     pub(super) work: Work,
-    /// How often it was sent.
+    /// How many times the request has been sent.
     attempts: u32,
     deadline: Option<Time>,
 }
 
 impl Pending {
-    /// A request of the session's own.
+    /// A request that the session makes itself.
     pub(super) fn internal(frame: Vec<u8>, work: Work) -> Pending {
         Pending {
             seq: 0,
@@ -97,7 +100,7 @@ impl Session {
                     self.flush(now, out);
                 }
             }
-            // Credentials: they are kept in a list of their own.
+            // Credentials are kept in a separate list.
             Ok(None) => {
                 self.note_deadline(ctx, deadline);
                 self.offer_auth(now, ctx, out);
@@ -106,7 +109,8 @@ impl Session {
         }
     }
 
-    /// The request as it waits to be sent; `None` for credentials, which were noted.
+    /// Validates and encodes a request for the queue. Returns `None` for credentials, which are
+    /// recorded separately.
     fn admit(
         &mut self,
         ctx: Ctx,
@@ -123,7 +127,7 @@ impl Session {
             | Phase::LoggingIn(..) => {}
         }
         request.validate()?;
-        // A recipe bounds itself, and must be able to give back what it holds.
+        // A recipe limits its own requests, and must always be able to release its locks.
         if self.outstanding() >= self.config.outstanding_max && ctx.0 < Recipes::NUMBERS {
             return Err(Error::Overloaded);
         }
@@ -191,11 +195,11 @@ impl Session {
         }
     }
 
-    /// Sends all that waits.
+    /// Sends all queued requests.
     pub(super) fn flush(&mut self, now: Time, out: &mut Vec<Output>) {
         while let Some(pending) = self.queue.pop_front() {
             if let Work::Remove(removal) = &pending.work {
-                // What it was to remove may have fired since.
+                // The watch to be removed may have fired in the meantime.
                 let Some(frame) = self.removal_frame(removal) else {
                     let outcome = Err(Error::Refused(ErrorCode::NoWatcher));
                     self.settle(&pending, outcome, out);
@@ -229,14 +233,14 @@ impl Session {
         self.send(now, link, bytes, out);
     }
 
-    /// Counts from 1 to the largest and begins again: the others have meanings of their own.
+    /// The next xid. It wraps from the maximum to 1, because other values are reserved.
     pub(super) fn take_xid(&mut self) -> i32 {
         let xid = self.next_xid;
         self.next_xid = xid.checked_add(1).unwrap_or(1);
         xid
     }
 
-    /// The answer to a caller's request, or to a removal of our own.
+    /// Handles the response to a caller's request, or to an internal watch removal.
     pub(super) fn take_answer(
         &mut self,
         now: Time,
@@ -276,7 +280,7 @@ impl Session {
         }
     }
 
-    /// Forgets a request and tells its caller, if there is one.
+    /// Forgets a request, and reports its outcome if a caller is waiting.
     fn settle(&mut self, pending: &Pending, outcome: Result<Reply, Error>, out: &mut Vec<Output>) {
         if let Some(registration) = pending.registration() {
             self.watches.note_settled(registration);
@@ -288,15 +292,16 @@ impl Session {
         }
     }
 
-    /// Fails the request whose answer is next, if it is a read. Sending it again would break every
-    /// later connection too.
+    /// Fails the oldest request in flight, if it is a read. Retrying it would break every later
+    /// connection too.
     pub(super) fn fail_oldest_read(&mut self, error: Error, out: &mut Vec<Output>) {
         if let Some(sent) = self.in_flight.pop_front_if(|sent| matches!(sent.work, Work::Read(_))) {
             self.settle(&sent, Err(error), out);
         }
     }
 
-    /// Settles what was in flight on a link that is lost; what may be sent again goes back.
+    /// Settles the requests that were in flight on a lost connection. Retryable reads return to the
+    /// queue.
     pub(super) fn settle_in_flight(&mut self, out: &mut Vec<Output>) {
         self.auths_in_flight.clear();
         self.auths.iter_mut().for_each(|auth| auth.accepted = false);
@@ -318,7 +323,7 @@ impl Session {
         self.queue = again;
     }
 
-    /// Settles everything at the end of the session.
+    /// Settles all requests at the end of the session.
     pub(super) fn settle_all(&mut self, error: &Error, out: &mut Vec<Output>) {
         for sent in std::mem::take(&mut self.in_flight) {
             let is_write = matches!(sent.work, Work::Write);
@@ -337,12 +342,12 @@ impl Session {
         self.timers.clear(Timer::Request);
     }
 
-    /// The caller is gone: the request ends as if its time were over, and no outcome is reported.
+    /// Cancels a request. It ends as if it had timed out, but no outcome is reported.
     pub(super) fn cancel(&mut self, ctx: Ctx) {
         self.abandon(ctx, Error::Closed, &mut Vec::new());
     }
 
-    /// Completes every request whose time is over.
+    /// Completes every request whose deadline has passed.
     pub(super) fn expire_requests(&mut self, now: Time, out: &mut Vec<Output>) {
         while let Some((at, ctx)) = self.deadlines.first().copied()
             && at <= now
@@ -353,8 +358,8 @@ impl Session {
         self.arm_deadline();
     }
 
-    /// Completes a request with `error` before it is answered. If it was not sent, it never is. If
-    /// it was, it stays in its queue, because its answer will come.
+    /// Completes a request with `error` before its response arrives. If it has not been sent, it
+    /// never will be. Otherwise it stays in `in_flight`, because the response will still arrive.
     fn abandon(&mut self, ctx: Ctx, error: Error, out: &mut Vec<Output>) {
         let Some(seq) = self.places.get(&ctx).copied() else {
             return self.abandon_auth(ctx, error, out);

@@ -1,9 +1,10 @@
-//! A simulated network under the session: links that are cut at every point, a small server model
-//! that remembers what it did, other clients that write, callers that cancel and time out.
+//! Runs the session over a simulated network, with connections that are cut at every point, a small
+//! server model that records what it applied, concurrent writers, and callers that cancel and time
+//! out.
 //!
-//! Checked: every request is completed once (or was cancelled); answers come in the order of the
-//! requests; no write is done twice; every outcome that is called known is true; after the faults
-//! end, no watcher waits for a change that has happened.
+//! The checks: every request is completed exactly once or cancelled; responses arrive in request
+//! order; no write is applied twice; every outcome that is reported as known is correct; after the
+//! faults end, no watcher still waits for a change that has happened.
 
 mod model;
 mod verdict;
@@ -19,36 +20,36 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 use wire::{Acl, AddWatchMode};
 
-/// What was asked, as far as its check goes.
+/// The kind of a request, which determines how it is checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Asked {
     Write,
     Read,
-    /// Completed at once or with the link: out of the order.
+    /// Completes immediately or on connection loss, so it is exempt from the order check.
     Beside,
 }
 
-/// What a watcher waits for, and what it was told.
+/// What a watcher waits for, and the events that it has received.
 #[derive(Debug)]
 struct Watcher {
     path: String,
     kind: Waits,
-    /// The step of its success.
+    /// The step at which the watch was set.
     since: usize,
     told: Vec<(usize, EventKind)>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Waits {
-    /// For a change of the data that had this mzxid, or of its absence.
+    /// A change to the data with this mzxid or, for `None`, the znode's creation.
     Data(Option<i64>),
-    /// For a change of the children that had this pzxid.
+    /// A change to the children with this pzxid.
     Children(i64),
     Persistent,
     Recursive,
 }
 
-/// How often something rare happened, over all seeds.
+/// Coverage counters for rare situations, summed over all seeds.
 #[derive(Debug, Default)]
 struct Marks {
     done_unknown: usize,
@@ -93,7 +94,7 @@ impl World {
         config.session_timeout = Duration::from_secs(4);
         config.seed = seed;
         config.read_attempts = if rng.one_in(3) { 1 } else { 50 };
-        // Names so long that watches on them need several requests to be set again.
+        // Names so long that re-registering their watches takes several requests.
         let length = if rng.one_in(8) { 30_000 } else { 1 };
         let paths = (0..8).map(|i| format!("/{}{i}", "n".repeat(length))).collect();
         World {
@@ -134,7 +135,8 @@ impl World {
         self.marks
     }
 
-    /// A short run whose link is cut once, at a step and after so many frames each way.
+    /// A short run whose connection is cut once, at step `at`, after the given number of frames in
+    /// each direction.
     fn run_with_cut(mut self, at: usize, served: usize, arriving: usize) -> Marks {
         for step in 0..SHORT_RUN {
             self.step += 1;
@@ -298,7 +300,7 @@ impl World {
         self.give(Input::Submitted { ctx: Ctx(ctx), request, deadline });
     }
 
-    /// A caller goes away: of a request under way, or of a watcher.
+    /// A caller cancels a request in flight, or drops a watcher.
     fn cancel(&mut self) {
         let waiting: Vec<u64> = (1..self.next).filter(|c| !self.outcomes.contains_key(c)).collect();
         if self.rng.one_in(2) && !waiting.is_empty() {
@@ -323,7 +325,7 @@ impl World {
         }
     }
 
-    /// Ends the link: some of what is on its way still arrives, in both directions.
+    /// Cuts the connection. Some frames in flight still arrive, in both directions.
     fn cut(&mut self) {
         if let Some(link) = self.link.take() {
             let served = self.rng.below(link.to_server.len() as u64 + 1) as usize;
@@ -331,7 +333,7 @@ impl World {
         }
     }
 
-    /// Ends the link after so many frames of what is on its way to either side.
+    /// Cuts the connection after the given number of frames has arrived in each direction.
     fn cut_after(&mut self, served: usize, arriving: usize) {
         if let Some(link) = self.link.take() {
             let served = served.min(link.to_server.len());
@@ -339,7 +341,7 @@ impl World {
         }
     }
 
-    /// Ends a link; `arriving` says how many of the frames that are there reach the client.
+    /// Cuts a connection; `arriving` picks how many of the pending frames reach the client.
     fn end_link(
         &mut self,
         mut link: Link,
@@ -362,7 +364,7 @@ impl World {
         self.progress_one();
     }
 
-    /// One thing that is under way happens; says whether there was one.
+    /// Completes one pending dial or delivers one frame. Returns whether it did.
     fn progress_one(&mut self) -> bool {
         if let Some(link) = self.dials.pop() {
             let (to_server, to_client) = (VecDeque::new(), VecDeque::new());
@@ -390,7 +392,7 @@ impl World {
 fn no_reply_is_lost_or_doubled_and_no_watcher_waits_in_vain() {
     let mut all = Marks::default();
     for seed in 0..4000 {
-        // A failing seed is named by its panic's test output.
+        // Name the failing seed in the test output.
         let marks = std::panic::catch_unwind(|| World::new(seed).run());
         let Ok(marks) = marks else { panic!("seed {seed}") };
         all.done_unknown += marks.done_unknown;
@@ -402,13 +404,14 @@ fn no_reply_is_lost_or_doubled_and_no_watcher_waits_in_vain() {
         all.timed_out += marks.timed_out;
         all.cancelled += marks.cancelled;
     }
-    // A world that never does this proves nothing.
+    // The test proves nothing unless these situations occur.
     assert!(all.done_unknown > 100 && all.undone_unknown > 100, "{all:?}");
     assert!(all.replayed > 1000 && all.resumed > 1000 && all.cuts > 10_000, "{all:?}");
     assert!(all.timed_out > 1000 && all.cancelled > 1000 && all.chunked >= 2, "{all:?}");
 }
 
-/// Steps of a run that is cut once; more frames than this are hardly ever on their way.
+/// The number of steps in a run that is cut once. More than `ON_THE_WAY_MAX` frames are rarely in
+/// flight.
 const SHORT_RUN: usize = 60;
 const ON_THE_WAY_MAX: usize = 5;
 
@@ -431,7 +434,7 @@ fn a_cut_at_any_point_is_survived() {
             }
         }
     }
-    // All but the first steps, before there is a link, are points to cut at.
+    // Every step is a cut point, except the first few, before a connection exists.
     assert!(all.cuts > 6 * (SHORT_RUN - 5) * ON_THE_WAY_MAX * ON_THE_WAY_MAX, "{all:?}");
     assert!(all.done_unknown > 100 && all.undone_unknown > 100 && all.resumed > 1000, "{all:?}");
 }

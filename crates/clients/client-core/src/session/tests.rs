@@ -1,4 +1,4 @@
-//! Directed tests: one fact at a time, against hand-made answers.
+//! Directed tests: one behaviour at a time, against scripted responses.
 
 use super::{Ctx, Input, LinkId, Output, Session, State};
 use crate::{
@@ -18,7 +18,7 @@ mod logins;
 
 const T: u64 = 6000;
 
-/// A session, its clock, and what it last said.
+/// A session, its clock, and its latest outputs.
 struct World {
     session: Session,
     now: Time,
@@ -61,7 +61,7 @@ impl World {
         std::mem::take(&mut self.out)
     }
 
-    /// The one dial that was asked for.
+    /// The single dial that the session requested.
     fn dialed(&mut self) -> (LinkId, Host) {
         let dials: Vec<_> = self
             .take()
@@ -101,7 +101,7 @@ impl World {
         self.give(Input::Received { link, frame: frame.into() });
     }
 
-    /// Dials, shakes hands; leaves what is sent after that in `out`.
+    /// Dials and completes the handshake. Later outputs stay in `out`.
     fn connect(&mut self) -> LinkId {
         self.wait(2000);
         let (link, _) = self.dialed();
@@ -284,7 +284,7 @@ fn an_answer_to_something_else_ends_the_link() {
     let out = world.take();
     assert_eq!(out[0], Output::Hangup { link });
     assert_eq!(out[1], Output::Completed { ctx: Ctx(1), outcome: Err(Error::Unknown) });
-    // What the old link still says is heard by nobody.
+    // Frames on the old connection are ignored.
     world.reply(link, 1, 1, 0, &stat_bytes());
     assert_eq!(world.take(), []);
 }
@@ -327,7 +327,7 @@ fn pings_fill_silence_and_silence_of_the_server_ends_the_link() {
     world.wait(2000);
     world.wait(2000);
     assert_eq!(world.now, Time::from_millis(6000));
-    // Answered at 2 s, two thirds of the time-out before this.
+    // The last response arrived at 2 s, two thirds of the timeout ago.
     assert!(world.take().contains(&Output::Hangup { link }));
 }
 
@@ -408,7 +408,7 @@ fn watches_are_set_again_from_where_none_can_be_missing() {
     let link = world.connect();
     let zxid = |sent: &Sent| i64::from_be_bytes(*sent.body.first_chunk().unwrap());
     assert_eq!(zxid(&world.sent()[0]), 14);
-    // Nothing is proved until the watches are set again.
+    // Events prove nothing until the watches are re-registered.
     world.event(link, 25, EventType::NodeCreated, "/c");
     world.give(Input::Disconnected { link });
     let link = world.connect();
@@ -455,7 +455,7 @@ fn a_watch_that_a_request_is_about_to_share_is_not_taken_off() {
     world.take();
     world.give(Input::Unwatched { watcher: WatcherId(1) });
     assert_eq!(world.sent().len(), 0);
-    // The other fails, so nobody is left; what the server still tells reaches nobody.
+    // The second request fails, so no watcher remains, and the server's event is dropped.
     world.reply(link, 2, 10, ErrorCode::NoAuth.number(), &[]);
     world.take();
     world.event(link, 11, EventType::NodeDataChanged, "/a");
@@ -480,7 +480,7 @@ fn a_removal_keeps_its_type_only_if_the_path_is_watched_otherwise() {
     assert_eq!(world.events(), [(2, EventKind::Removed, "/a".to_owned())]);
     world.submit(4, remove(WatcherType::Data));
     assert_eq!(wire_type(&world.sent()[0]), WatcherType::Any as i32);
-    // The link takes the watch with it, so the removal is done all the same.
+    // The watch ends with the connection, so the removal still succeeds.
     world.give(Input::Disconnected { link });
     assert!(world.completed().contains(&(4, Ok(Reply::Done))));
     world.connect();
@@ -564,7 +564,7 @@ fn deadlines_tell_whether_a_write_may_have_been_done() {
             (3, Err(Error::TimedOut { outcome_unknown: false })),
         ]
     );
-    // Their answers still have their places.
+    // The late responses are still matched in order.
     world.submit(4, set("/4"));
     world.take();
     world.reply(link, 1, 1, 0, &stat_bytes());

@@ -1,7 +1,8 @@
-//! Watches: taken out of the registry on request, and off the server once nobody here needs them.
+//! Watch removal: watchers are removed locally on request, and the server's watch once no local
+//! watcher needs it.
 //!
-//! A server's watch is shared by all local watchers of its path and type, so it is removed only
-//! with the last of them, and not while a request is outstanding that will set it.
+//! All local watchers of a path and type share one watch on the server. It is therefore removed
+//! only with the last of them, and not while an outstanding request will set it.
 
 use super::link::frame;
 use super::requests::{Pending, Work};
@@ -27,11 +28,11 @@ impl Session {
         }
     }
 
-    /// Tells the server to forget a watch that nobody here has any more.
+    /// Removes the server's watch if no local watcher needs it any more.
     pub(super) fn release(&mut self, now: Time, kind: Kind, path: String, out: &mut Vec<Output>) {
         let which = kind.watcher_type();
         let is_live = matches!(&self.phase, Phase::Live(live) if !live.closing);
-        // Without a link there is no watch: it went with its connection.
+        // Without a connection the server has no watch: it ended with the connection.
         if !is_live
             || !self.watches.on(&path, which).is_empty()
             || self.watches.is_pending(&path, which)
@@ -55,8 +56,8 @@ impl Session {
         }
     }
 
-    /// The request that removes it from the server. While others here still need the server's
-    /// watch it is only checked. `None` if there is nothing to remove.
+    /// The request that removes the watch from the server. If other local watchers still need that
+    /// watch, the request only checks it. `None` if there is nothing to remove.
     pub(super) fn removal_frame(&self, removal: &Removal) -> Option<Vec<u8>> {
         let (op, path, which) = match removal {
             Removal::One(watcher) => {
@@ -77,13 +78,13 @@ impl Session {
         }))
     }
 
-    /// `Any` if nothing else is watched on the path: servers before 3.9 know no narrower type for
-    /// the watches that stay.
+    /// `Any` if nothing else is watched on the path, because servers before ZooKeeper 3.9 have no
+    /// narrower type for persistent watches.
     fn widest(&self, path: &str, which: WatcherType) -> WatcherType {
         if self.watches.has_others(path, which) { which } else { WatcherType::Any }
     }
 
-    /// Takes the removed watchers out and tells them.
+    /// Removes the watchers locally, and sends each a `Removed` event.
     pub(super) fn take_out(&mut self, removal: &Removal, out: &mut Vec<Output>) {
         let gone = match removal {
             Removal::One(watcher) => vec![*watcher],

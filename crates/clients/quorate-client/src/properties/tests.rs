@@ -1,4 +1,4 @@
-//! What files and flags mean, and what is refused.
+//! How properties files and JVM flags are interpreted, and which are rejected.
 
 use super::{Entries, Properties};
 use crate::tls::{Format, Online, Options, Password, Store, Version};
@@ -115,7 +115,7 @@ fn the_user_of_a_jaas_file_logs_in() {
     }
 }
 
-/// A file of properties that names a JAAS file for Kerberos, and more lines.
+/// Reads a properties file that names a Kerberos JAAS file, followed by `lines`.
 fn read_with_tickets(lines: &str) -> Result<Properties, Error> {
     let jaas = tempfile::NamedTempFile::new().unwrap();
     let options = "useTicketCache=true ticketCache=\"/t\" principal=\"bob@HERE\"";

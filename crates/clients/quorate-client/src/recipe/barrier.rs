@@ -1,4 +1,4 @@
-//! Barriers: processes wait until one lets them go on, or until all have come.
+//! Barriers: processes wait until one process releases them, or until all have arrived.
 
 use crate::recipe::finish;
 use crate::recipe::guard::Turn;
@@ -6,7 +6,7 @@ use crate::{Acl, Bytes, Client, Error, Guard, Layout};
 use client_core::MEMBERS_MAX;
 use std::time::Duration;
 
-/// A barrier that keeps everybody back while it is up. It is a node of the tree.
+/// A barrier that blocks all waiting processes while it is set. It is represented by a znode.
 ///
 /// ```no_run
 /// # async fn run(client: quorate_client::Client) -> Result<(), quorate_client::Error> {
@@ -18,39 +18,39 @@ use std::time::Duration;
 /// # }
 /// ```
 ///
-/// It stays up until somebody removes it, also when the process that has set it is gone.
+/// The barrier stays set until a client removes it, even if the process that set it has exited.
 #[derive(Clone, Debug)]
 pub struct Barrier {
     client: Client,
     settings: client_core::Barrier,
 }
 
-/// A barrier at which a number of processes begin together, and end together.
+/// A barrier that a fixed number of processes enter together and leave together.
 ///
 /// ```no_run
 /// # async fn run(client: quorate_client::Client) -> Result<(), quorate_client::Error> {
 /// let inside = client.double_barrier("/benchmark", 5).enter().await?;
 /// // All five are here, and begin now.
 /// measure().await;
-/// // Nobody goes on before all five are done.
+/// // No process continues until all five are done.
 /// inside.leave().await?;
 /// # Ok(())
 /// # }
 /// # async fn measure() {}
 /// ```
 ///
-/// # What it promises
-/// - Nobody begins before there are enough, all at the same time. A member that gives up or dies while
-///   it waits does not count any more.
-/// - Nobody ends before all others have, or their sessions are over.
+/// # Guarantees
+/// - No member enters until enough members are waiting at the same time. A member that cancels or
+///   dies while it waits no longer counts.
+/// - No member leaves until all other members are leaving too, or their sessions have ended.
 #[derive(Clone, Debug)]
 pub struct DoubleBarrier {
     client: Client,
     settings: client_core::DoubleBarrier,
 }
 
-/// A member that has passed a double barrier. It leaves with this value, and then does not wait for
-/// the others.
+/// A member that has entered a double barrier. Dropping this value leaves the barrier without
+/// waiting for the other members.
 #[derive(Debug)]
 pub struct Inside {
     guard: Guard,
@@ -58,14 +58,14 @@ pub struct Inside {
 
 /// Barriers.
 impl Client {
-    /// The barrier of a node. The nodes above it are created when they are needed.
+    /// The barrier at this path. Parent znodes are created on demand.
     #[must_use]
     pub fn barrier(&self, path: &str) -> Barrier {
         let settings = client_core::Barrier { path: path.to_owned(), acl: Acl::open() };
         Barrier { client: self.clone(), settings }
     }
 
-    /// The barrier at which so many processes begin together.
+    /// The double barrier at this path, for `size` processes.
     #[must_use]
     pub fn double_barrier(&self, path: &str, size: u32) -> DoubleBarrier {
         let settings = client_core::DoubleBarrier {
@@ -81,42 +81,42 @@ impl Client {
 }
 
 impl Barrier {
-    /// The access list of the nodes that are created.
+    /// Sets the ACL of the znodes that are created.
     #[must_use]
     pub fn acl(mut self, acl: Vec<Acl>) -> Barrier {
         self.settings.acl = acl;
         self
     }
 
-    /// Puts the barrier up. If it is up already, that is fine.
+    /// Sets the barrier. Succeeds if it is already set.
     ///
     /// # Errors
-    /// The session is over, or the access lists forbid it.
+    /// The session has ended, or an ACL denies the operation.
     pub async fn set(&self) -> Result<(), Error> {
         finish(&self.client, self.settings.clone().set()).await.map(drop)
     }
 
-    /// Takes the barrier away, so that everybody goes on. If there is none, that is fine.
+    /// Removes the barrier, which releases all waiting processes. Succeeds if it is not set.
     ///
     /// # Errors
-    /// Those of [`Barrier::set`], and [`Error::NotEmpty`] if somebody uses the node for something else.
+    /// The errors of [`Barrier::set`], and [`Error::NotEmpty`] if the znode has children.
     pub async fn remove(&self) -> Result<(), Error> {
         finish(&self.client, self.settings.clone().remove()).await.map(drop)
     }
 
-    /// Waits until the barrier is not up. One that was set before this call is always seen, also
-    /// through a server that is behind.
+    /// Waits until the barrier is not set. A barrier that was set before this call is always seen,
+    /// even through a lagging server.
     ///
     /// # Errors
-    /// The session is over.
+    /// The session has ended.
     pub async fn wait(&self) -> Result<(), Error> {
         finish(&self.client, self.settings.clone().wait()).await.map(drop)
     }
 
-    /// Waits for some time at most, and says whether the barrier was passed.
+    /// Like [`Barrier::wait`], with a timeout. Returns whether the barrier was passed.
     ///
     /// # Errors
-    /// Those of [`Barrier::wait`].
+    /// The errors of [`Barrier::wait`].
     pub async fn wait_within(&self, time: Duration) -> Result<bool, Error> {
         match tokio::time::timeout(time, self.wait()).await {
             Ok(passed) => passed.map(|()| true),
@@ -126,31 +126,33 @@ impl Barrier {
 }
 
 impl DoubleBarrier {
-    /// Uses the names that this library gives its nodes. Both libraries count the other's nodes.
+    /// Uses the given library's naming scheme for znodes. Curator and kazoo count each other's
+    /// znodes.
     #[must_use]
     pub fn layout(mut self, layout: Layout) -> DoubleBarrier {
         self.settings.layout = layout;
         self
     }
 
-    /// Says who this is, for those who look which members are there.
+    /// Sets the data of this member's znode, which identifies the member to other clients.
     #[must_use]
     pub fn owner(mut self, owner: impl Into<Bytes>) -> DoubleBarrier {
         self.settings.data = owner.into();
         self
     }
 
-    /// The access list of the nodes that are created.
+    /// Sets the ACL of the znodes that are created.
     #[must_use]
     pub fn acl(mut self, acl: Vec<Acl>) -> DoubleBarrier {
         self.settings.acl = acl;
         self
     }
 
-    /// Waits until enough members are there. Dropping the future gives up.
+    /// Waits until enough members have arrived. Dropping the future withdraws this member.
     ///
     /// # Errors
-    /// The session is over, the access lists forbid it, or somebody deletes the nodes.
+    /// The session has ended, an ACL denies the operation, or another client deleted the barrier's
+    /// znodes.
     pub async fn enter(&self) -> Result<Inside, Error> {
         if self.settings.size == 0 || self.settings.size > MEMBERS_MAX {
             return Err(Error::InvalidArgument("a double barrier has 1 to 1000 members"));
@@ -161,10 +163,10 @@ impl DoubleBarrier {
         Ok(Inside { guard: turn.guard(true).await?.ok_or(Error::Closed)? })
     }
 
-    /// Waits for enough members for some time at most; `None` if that was not enough.
+    /// Like [`DoubleBarrier::enter`], but returns `None` after the timeout.
     ///
     /// # Errors
-    /// Those of [`DoubleBarrier::enter`].
+    /// The errors of [`DoubleBarrier::enter`].
     pub async fn enter_within(&self, time: Duration) -> Result<Option<Inside>, Error> {
         match tokio::time::timeout(time, self.enter()).await {
             Ok(inside) => inside.map(Some),
@@ -174,17 +176,18 @@ impl DoubleBarrier {
 }
 
 impl Inside {
-    /// The guard of this member's node. It tells when the others may think that this one has left.
+    /// The guard of this member's znode. It reports when the other members may consider this member
+    /// to have left.
     #[must_use]
     pub fn guard(&self) -> &Guard {
         &self.guard
     }
 
-    /// Waits until all others want to leave too.
+    /// Waits until all other members are leaving too.
     ///
     /// # Errors
-    /// This one was not inside any more: its session was cut off for too long, or somebody has deleted
-    /// its node. The others may have ended without it.
+    /// This member was no longer inside: it was disconnected for too long, or its znode was
+    /// deleted. The other members may have left without it.
     pub async fn leave(self) -> Result<(), Error> {
         if let Some(loss) = self.guard.loss() {
             return Err(loss);

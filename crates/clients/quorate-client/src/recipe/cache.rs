@@ -1,4 +1,4 @@
-//! Copies of nodes that follow the tree, and are read without a server.
+//! Local caches of znodes, which are kept up to date and are read without contacting a server.
 
 use crate::clock;
 use crate::recipe::Run;
@@ -8,7 +8,8 @@ use std::pin::Pin;
 use std::sync::Arc;
 use tokio::sync::{broadcast, watch};
 
-/// A copy of some nodes that follows the tree. Clones share it; it ends when the last is gone.
+/// A local copy of a set of znodes that is kept up to date. Clones share the cache, which stops
+/// when the last clone is dropped.
 ///
 /// ```no_run
 /// use quorate_client::{Client, Error};
@@ -26,17 +27,17 @@ use tokio::sync::{broadcast, watch};
 /// # }
 /// ```
 ///
-/// # What it promises
-/// - **Reading waits for nobody** and copies nothing. [`Cache::nodes`] gives all nodes of one moment,
-///   which stay as they are for as long as you keep them.
-/// - **No node goes back to an older state**, whatever server the client comes to.
-/// - **Changes are told in the order in which they were made.** Those that follow each other closely
-///   may be told as one, since a server says only that a node has changed, not how.
-/// - **After a lost connection** the copy stays as it was, and [`Cache::is_current`] says so. What was
-///   missed is told at once, when all of it is known.
+/// # Guarantees
+/// - **Reads never wait** and copy nothing. [`Cache::nodes`] returns a snapshot of all znodes,
+///   which does not change for as long as you keep it.
+/// - **No znode reverts to an older state**, whichever server the client connects to.
+/// - **Changes are reported in the order in which they were made.** Changes in quick succession may
+///   be coalesced, because a server reports only that a znode has changed, not how.
+/// - **After a connection loss** the cache keeps its contents, and [`Cache::is_current`] returns
+///   false. Missed changes are reported in one batch, once all of them are known.
 ///
-/// A node that this client may not read is not there for the cache. It ends with the session: open
-/// another one with the next client.
+/// The cache omits znodes that this client may not read. It ends with the session, so open a new
+/// cache with each new client.
 #[derive(Clone, Debug)]
 pub struct Cache {
     run: Arc<Run>,
@@ -46,19 +47,18 @@ pub struct Cache {
 
 /// The changes of a [`Cache`], as a stream.
 ///
-/// A consumer that is slow misses nothing: it gets the difference between what it knows and what is,
-/// with several changes of a node as one.
+/// A slow consumer misses nothing: it gets the difference between the state it last saw and the
+/// current state, with several changes to one znode coalesced.
 #[derive(Debug)]
 pub struct Changes {
     coming: broadcast::Receiver<Arc<Batch>>,
     view: watch::Receiver<View>,
-    /// What is told at present, and how much of it.
+    /// The current batch, and how many of its changes have been returned.
     batch: Arc<Batch>,
     told: usize,
 }
 
-/// A cache that is about to be opened: of the node and all below it, unless its methods say something
-/// else.
+/// A cache that has not been opened yet. By default it covers the znode and all its descendants.
 #[must_use = "nothing is read before it is awaited"]
 #[derive(Clone, Debug)]
 pub struct OpenCache {
@@ -68,17 +68,17 @@ pub struct OpenCache {
     watching: Watching,
 }
 
-/// What the cache knows at this moment.
+/// The current state of the cache.
 #[derive(Clone, Debug, Default)]
 struct View {
     nodes: Nodes,
     is_current: bool,
-    /// How often the nodes have changed, the first copy included.
+    /// How many times the znodes have changed, including the initial load.
     number: u64,
     ending: Option<Error>,
 }
 
-/// Changes that are told together, and what they lead to.
+/// Changes that are reported together, and the resulting snapshot.
 #[derive(Debug, Default)]
 struct Batch {
     number: u64,
@@ -86,13 +86,13 @@ struct Batch {
     nodes: Nodes,
 }
 
-/// How many batches of changes a consumer may be behind before it gets a difference.
+/// How many batches a consumer may lag behind before it gets a computed difference instead.
 const BATCHES_MAX: usize = 256;
 
 /// Caches.
 impl Client {
-    /// A copy of a node and all below it that follows the tree. Awaiting it gives the first complete
-    /// copy. The node need not exist.
+    /// A cache of a znode and all its descendants. Awaiting it completes after the initial load.
+    /// The znode need not exist.
     pub fn cache(&self, path: &str) -> OpenCache {
         let (depth, watching) = (Depth::default(), Watching::default());
         OpenCache { client: self.clone(), path: path.to_owned(), depth, watching }
@@ -100,18 +100,19 @@ impl Client {
 }
 
 impl OpenCache {
-    /// Only the node itself.
+    /// Caches only the znode itself.
     pub fn node(self) -> OpenCache {
         OpenCache { depth: Depth::Node, ..self }
     }
 
-    /// Only the node and its children.
+    /// Caches only the znode and its children.
     pub fn children(self) -> OpenCache {
         OpenCache { depth: Depth::Children, ..self }
     }
 
-    /// Sets two watches for each node in place of one for all. That is what a cache does by itself on
-    /// servers before 3.6, but to find out it has to lose one connection there.
+    /// Sets two one-time watches per znode instead of one recursive watch. A cache falls back to
+    /// this automatically on servers before ZooKeeper 3.6, but detecting such a server costs one
+    /// connection loss.
     pub fn single_watches(self) -> OpenCache {
         OpenCache { watching: Watching::Apart, ..self }
     }
@@ -141,8 +142,8 @@ impl IntoFuture for OpenCache {
     }
 }
 
-/// Takes the news in the task of the session.
-#[allow(clippy::wildcard_enum_match_arm)] // other recipes have other news
+/// Handles the recipe's updates, in the session's task.
+#[allow(clippy::wildcard_enum_match_arm)] // only other recipes send the rest
 fn listen(news: News, view: &watch::Sender<View>, batches: &broadcast::Sender<Arc<Batch>>) {
     match news {
         News::Copied { nodes, changes, is_current } => {
@@ -153,7 +154,7 @@ fn listen(news: News, view: &watch::Sender<View>, batches: &broadcast::Sender<Ar
                 (view.nodes, view.is_current, number) = (nodes.clone(), is_current, view.number);
             });
             if !changes.is_empty() {
-                // Without consumers it goes nowhere.
+                // Without consumers the batch is dropped.
                 let _ = batches.send(Arc::new(Batch { number, changes, nodes }));
             }
         }
@@ -165,32 +166,32 @@ fn listen(news: News, view: &watch::Sender<View>, batches: &broadcast::Sender<Ar
 }
 
 impl Cache {
-    /// The node with this path, as the copy has it.
+    /// The cached znode at this path.
     #[must_use]
     pub fn get(&self, path: &str) -> Option<Arc<CachedNode>> {
         self.view.borrow().nodes.get(path).cloned()
     }
 
-    /// All nodes of this moment.
+    /// A snapshot of all cached znodes.
     #[must_use]
     pub fn nodes(&self) -> Nodes {
         self.view.borrow().nodes.clone()
     }
 
-    /// The nodes, and how often they have changed.
+    /// The number of changes so far, and a snapshot of the znodes.
     pub(super) fn numbered(&self) -> (u64, Nodes) {
         let view = self.view.borrow();
         (view.number, view.nodes.clone())
     }
 
-    /// Whether the copy is as new as the client's server. Otherwise there is no connection, or the
-    /// copy has not caught up after one was lost.
+    /// Whether the cache is up to date with the client's server. If not, the client is
+    /// disconnected, or the cache has not caught up since a connection loss.
     #[must_use]
     pub fn is_current(&self) -> bool {
         self.view.borrow().is_current && clock::now() < self.run.handle.shared.certain_until()
     }
 
-    /// Waits until the copy is current, and returns it.
+    /// Waits until the cache is current, and returns a snapshot.
     ///
     /// # Errors
     /// The cache has ended.
@@ -202,12 +203,12 @@ impl Cache {
         }
     }
 
-    /// The changes from now on: those that come after [`Changes::nodes`].
+    /// A stream of all changes after the snapshot in [`Changes::nodes`], which is taken now.
     #[must_use]
     pub fn changes(&self) -> Changes {
         let coming = match self.changes.upgrade() {
             Some(changes) => changes.subscribe(),
-            // The cache has ended: there will be none.
+            // The cache has ended, so there will be no changes.
             None => broadcast::channel(1).1,
         };
         let View { nodes, number, .. } = self.view.borrow().clone();
@@ -215,7 +216,7 @@ impl Cache {
         Changes { coming, view: self.view.clone(), batch, told: 0 }
     }
 
-    /// Waits until the cache ends, and says why. The copy stays as it is.
+    /// Waits until the cache ends, and returns the reason. The cached znodes remain readable.
     pub async fn ended(&self) -> Error {
         let mut view = self.view.clone();
         let _ = view.wait_for(|view| view.ending.is_some()).await;
@@ -229,7 +230,7 @@ impl Cache {
 }
 
 impl Changes {
-    /// The next change; `None` when the cache has ended. May be cancelled without losing a change.
+    /// The next change; `None` when the cache has ended. Cancel safe: no change is lost.
     pub async fn next(&mut self) -> Option<Change> {
         loop {
             if let Some(change) = self.batch.changes.get(self.told) {
@@ -245,8 +246,8 @@ impl Changes {
         }
     }
 
-    /// The nodes as they are after the changes that were returned, and after those that are told
-    /// together with the last one.
+    /// The snapshot after all changes returned so far, and after the remaining changes of the
+    /// current batch.
     #[must_use]
     pub fn nodes(&self) -> &Nodes {
         &self.batch.nodes

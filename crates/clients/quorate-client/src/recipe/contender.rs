@@ -1,18 +1,18 @@
-//! Who holds something, and who waits for it.
+//! The holders of a lock or lease, and the clients that wait for it.
 
 use crate::{Bytes, Client, Error};
 
-/// Somebody who holds a lock or a lease, or waits for it.
+/// A client that holds a lock or a lease, or waits for it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Contender {
     /// Whether it holds the lock.
     pub holds: bool,
-    /// The path of the node that stands for it.
+    /// The path of its znode.
     pub path: String,
-    /// What it says of itself.
+    /// The data of its znode, with which it identifies itself.
     pub owner: Bytes,
-    /// Since when it is there, in milliseconds since 1970, by the clock of a server.
+    /// When its znode was created, in milliseconds since the Unix epoch, by a server's clock.
     pub since_ms: i64,
     /// The fencing token that it has, or will have.
     pub token: i64,
@@ -21,7 +21,8 @@ pub struct Contender {
 }
 
 impl Contender {
-    /// Reads the nodes with these paths, except those that are gone. The first so many hold it.
+    /// Reads the znodes at these paths, skipping any that no longer exist. The first `holders` of
+    /// them hold the lock.
     pub(super) async fn read(
         client: &Client,
         paths: Vec<String>,
@@ -47,7 +48,7 @@ impl Contender {
     }
 }
 
-/// The names in a folder, which need not be there.
+/// The children of a znode; empty if the znode does not exist.
 pub(super) async fn names(client: &Client, folder: &str) -> Result<Vec<String>, Error> {
     match client.children(folder).await {
         Err(Error::NoNode) => Ok(Vec::new()),

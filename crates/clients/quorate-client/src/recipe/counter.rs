@@ -1,4 +1,4 @@
-//! Counters that many processes add to.
+//! Counters that many processes share.
 
 use crate::recipe::Listener;
 use crate::recipe::value::SharedValue;
@@ -7,7 +7,7 @@ use client_core::{Loss, News};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::oneshot;
 
-/// A number that any process adds to.
+/// A shared counter that any process can add to.
 ///
 /// ```no_run
 /// # async fn run(client: quorate_client::Client) -> Result<(), quorate_client::Error> {
@@ -18,8 +18,8 @@ use tokio::sync::oneshot;
 /// # }
 /// ```
 ///
-/// Each increment counts once, also when the reply is lost. What many tasks add at the same time goes into
-/// one write, so keep the counter and clone it.
+/// Each increment is applied exactly once, even if the reply is lost. Concurrent increments through
+/// clones of one `Counter` are batched into one write, so keep the counter and clone it.
 #[derive(Clone, Debug)]
 pub struct Counter {
     value: SharedValue,
@@ -27,23 +27,23 @@ pub struct Counter {
     pending: Arc<Mutex<Pending>>,
 }
 
-/// How the number is written.
+/// How the number is encoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Format {
-    /// 8 bytes, as Curator's `DistributedAtomicLong`.
+    /// 8 bytes, like Curator's `DistributedAtomicLong`.
     Long,
-    /// 4 bytes, as Curator's `SharedCount`.
+    /// 4 bytes, like Curator's `SharedCount`.
     Int,
-    /// Digits, as kazoo.
+    /// Decimal digits, like kazoo.
     Text,
 }
 
-/// What waits to be added, each with the way to its caller.
+/// The queued increments, each with a channel to its caller.
 #[derive(Debug, Default)]
 struct Pending {
     is_busy: bool,
     adds: Vec<Add>,
-    /// So many must be added alone, since together they do not fit.
+    /// This many increments must be applied one at a time, because their batch failed.
     alone: usize,
 }
 
@@ -54,7 +54,7 @@ struct Add {
 }
 
 impl Client {
-    /// The counter of a node. The node and those above it are created when they are needed.
+    /// The counter at this path. The znode and its parents are created on demand.
     #[must_use]
     pub fn counter(&self, path: &str) -> Counter {
         Counter { value: self.value(path), format: Format::Long, pending: Arc::default() }
@@ -62,40 +62,45 @@ impl Client {
 }
 
 impl Counter {
-    /// Writes the number as this library does. The default is Curator's `DistributedAtomicLong`.
+    /// Encodes the number as the given library does. The default is Curator's
+    /// `DistributedAtomicLong`.
     #[must_use]
     pub fn layout(self, layout: Layout) -> Counter {
         let format = if layout == Layout::Kazoo { Format::Text } else { Format::Long };
         Counter { format, ..self }
     }
 
-    /// Writes the number in 4 bytes: as Curator's `SharedCount`, and as kazoo with `support_curator`.
+    /// Encodes the number in 4 bytes, like Curator's `SharedCount` and like kazoo with
+    /// `support_curator`.
     #[must_use]
     pub fn small(self) -> Counter {
         Counter { format: Format::Int, ..self }
     }
 
-    /// The access list of the nodes that are created.
+    /// Sets the ACL of the znodes that are created.
     #[must_use]
     pub fn acl(self, acl: Vec<Acl>) -> Counter {
         Counter { value: self.value.acl(acl), ..self }
     }
 
-    /// The present number; 0 if there is no node. All that was added before this call is in it.
+    /// The current value; 0 if the znode does not exist. It includes all increments that completed
+    /// before this call.
     ///
     /// # Errors
-    /// Those of [`Client::get`], and [`Error::Unfit`] if the node has something else.
+    /// The errors of [`Client::get`], and [`Error::Unfit`] if the znode's data is not such a
+    /// counter.
     pub async fn get(&self) -> Result<i64, Error> {
         let data = self.value.get().await?;
         let path = &self.value.inner.value.path;
         self.format.read(data.as_ref()).map_err(|why| Error::Unfit { path: path.clone(), why })
     }
 
-    /// Adds to the number, and returns what it is then.
+    /// Adds to the counter, and returns the new value.
     ///
     /// # Errors
-    /// The session is over, the access lists forbid it, or the number does not fit ([`Error::Unfit`]). If
-    /// the future is dropped, or the session ends meanwhile, the amount may be counted or not.
+    /// The session has ended, an ACL denies the operation, or the sum overflows ([`Error::Unfit`]).
+    /// If the future is dropped, or the session ends meanwhile, the amount may or may not have been
+    /// added.
     pub async fn add(&self, amount: i64) -> Result<i64, Error> {
         let (caller, answer) = oneshot::channel();
         if !self.queue(Add { amount, caller }) {
@@ -105,7 +110,8 @@ impl Counter {
         answer.await.map_err(final_error)?
     }
 
-    /// Says whether somebody else will add it.
+    /// Queues an increment. Returns whether a write is in progress, whose completion will pick it
+    /// up.
     fn queue(&self, add: Add) -> bool {
         let mut pending = self.pending();
         pending.adds.push(add);
@@ -116,7 +122,8 @@ impl Counter {
         self.pending.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Adds all that waits in one write. It goes on when that is done, whatever the callers do.
+    /// Applies all queued increments in one write. The next batch starts when that write completes,
+    /// even if its callers have cancelled.
     fn begin(self) {
         let adds = {
             let mut pending = self.pending();
@@ -148,14 +155,14 @@ impl Counter {
                 counter.end(adds, &outcome);
             }
         };
-        // Without a session the callers learn that from their channels.
+        // If the session has ended, the callers see their channels close.
         let _ = inner.client.handle().begin(Box::new(recipe), Listener(Box::new(listen)));
     }
 
-    /// Tells the callers, and goes on with those who have come since.
+    /// Reports the outcome to the callers, and starts the next batch.
     fn end(self, adds: Vec<Add>, outcome: &Result<Option<Bytes>, Error>) {
         if matches!(outcome, Err(Error::Unfit { .. })) && adds.len() > 1 {
-            // One of them must not spoil it for the others.
+            // One overflowing increment must not fail the others.
             let mut pending = self.pending();
             pending.alone += adds.len();
             pending.adds.splice(..0, adds);
@@ -165,7 +172,7 @@ impl Counter {
             });
             for Add { amount, caller } in adds {
                 sum = sum.map(|sum| sum.wrapping_add(amount));
-                // The caller may have gone.
+                // The caller may have cancelled.
                 let _ = caller.send(sum.clone());
             }
         }
@@ -173,8 +180,8 @@ impl Counter {
     }
 }
 
-/// The data before the change, or why there was none; `None` while it goes on.
-#[allow(clippy::wildcard_enum_match_arm)] // a value has no other news
+/// The data before the update, or the error; `None` while the update is in progress.
+#[allow(clippy::wildcard_enum_match_arm)] // a value sends no other updates
 fn outcome(news: News) -> Option<Result<Option<Bytes>, Error>> {
     match news {
         News::Updated { before, .. } => Some(Ok(before)),

@@ -6,7 +6,7 @@ use client_core::{Decision, News};
 
 /// Decisions.
 impl Client {
-    /// Decides a value, and returns the one that holds: this one, or that of whoever came first.
+    /// Proposes a value, and returns the decided value: this one, or that of the first proposer.
     ///
     /// ```no_run
     /// # async fn run(client: quorate_client::Client) -> Result<(), quorate_client::Error> {
@@ -16,14 +16,14 @@ impl Client {
     /// # }
     /// ```
     ///
-    /// The value is the data of a node that everybody may read and nobody may change. The nodes above it
-    /// are created when they are needed. As long as nobody deletes the node, every call for this path
-    /// returns the same value, also when replies are lost.
+    /// The value is the data of a znode that all clients may read and no client may change. Parent
+    /// znodes are created on demand. Unless the znode is deleted, every call for this path returns
+    /// the same value, even if replies are lost.
     ///
     /// # Errors
-    /// The session is over, the access list of the parent forbids it, the value is too large, or the path
-    /// has a node that can be changed ([`Error::Unfit`]). If the session ends meanwhile, or the future is
-    /// dropped, the value may be decided or not: the next call tells.
+    /// The session has ended, the parent's ACL denies the operation, the value is too large, or a
+    /// writable znode exists at the path ([`Error::Unfit`]). If the session ends meanwhile, or the
+    /// future is dropped, the value may or may not have been decided; call again to find out.
     pub async fn decide(&self, path: &str, value: impl Into<Bytes>) -> Result<Bytes, Error> {
         let decision = Decision { path: path.to_owned(), value: value.into() };
         let news = finish(self, decision.recipe()).await?;

@@ -1,4 +1,4 @@
-//! Service discovery, together with programs that use Curator's or Spring Cloud's.
+//! Service discovery that is compatible with Curator and Spring Cloud.
 
 use crate::recipe::cache::Cache;
 use crate::recipe::guard::Turn;
@@ -8,8 +8,8 @@ use client_core::Presence;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
-/// The services that programs offer and use. They are folders with a node for each instance, as
-/// Curator's `ServiceDiscovery` has them.
+/// Registers and discovers services. As in Curator's `ServiceDiscovery`, each service is a znode
+/// with one child per instance.
 ///
 /// ```no_run
 /// use quorate_client::{Client, Error, Instance};
@@ -33,29 +33,29 @@ pub struct Services {
     acl: Vec<Acl>,
 }
 
-/// The instances of one service, as a copy that follows them.
+/// A cache of one service's instances that is kept up to date.
 #[derive(Debug)]
 pub struct Service {
     cache: Cache,
     path: String,
-    /// What the nodes say, and the version of the copy that it is from.
+    /// The version of the cache that was last parsed, and the parsed instances.
     read: Mutex<(u64, Arc<Instances>)>,
     turn: AtomicUsize,
 }
 
-/// The instances of one service at one moment.
+/// A snapshot of one service's instances.
 #[derive(Clone, Debug, Default, PartialEq)]
 #[non_exhaustive]
 pub struct Instances {
-    /// Those that can be read, sorted by the names of their nodes.
+    /// The instances that could be parsed, sorted by znode name.
     pub all: Vec<Arc<Instance>>,
-    /// What is wrong with the others. Each error names the path.
+    /// An error for each znode that could not be parsed, with its path.
     pub unreadable: Vec<Error>,
 }
 
 /// Services.
 impl Client {
-    /// The services below a node. Spring Cloud has them in `/services` unless it is told otherwise.
+    /// The services under this path. Spring Cloud uses `/services` by default.
     #[must_use]
     pub fn services(&self, path: &str) -> Services {
         let path = path.trim_end_matches('/').to_owned();
@@ -64,19 +64,19 @@ impl Client {
 }
 
 impl Services {
-    /// The access list of the nodes that are created.
+    /// Sets the ACL of the znodes that are created.
     #[must_use]
     pub fn acl(self, acl: Vec<Acl>) -> Services {
         Services { acl, ..self }
     }
 
-    /// Registers an instance until the guard is dropped or released, or the session ends. While
-    /// another session has one with the same id, it waits. Nothing but the time of registration is
-    /// changed, and that only if it is 0.
+    /// Registers an instance until the guard is dropped or released, or the session ends. Waits
+    /// while another session has registered the same id. The instance is stored as given, except
+    /// that a registration time of 0 is set to the current time.
     ///
     /// # Errors
-    /// [`Error::InvalidArgument`] if the instance is not to live with a session, or no node can have its
-    /// id. Otherwise those of [`Lock::take`](crate::Lock::take).
+    /// [`Error::InvalidArgument`] if the instance's type is not `Dynamic`, or its id is not a valid
+    /// znode name. Otherwise the errors of [`Lock::take`](crate::Lock::take).
     pub async fn register(&self, instance: &Instance) -> Result<Guard, Error> {
         if instance.service_type != ServiceType::Dynamic {
             return Err(Error::InvalidArgument("only dynamic instances live with a session"));
@@ -95,10 +95,10 @@ impl Services {
         Turn::enter(&self.client, presence.recipe())?.guard(true).await?.ok_or(Error::Closed)
     }
 
-    /// The names of all services, also of those without instances.
+    /// The names of all services, including those without instances.
     ///
     /// # Errors
-    /// Those of [`Client::children`].
+    /// The errors of [`Client::children`].
     pub async fn names(&self) -> Result<Vec<String>, Error> {
         match self.client.children(if self.path.is_empty() { "/" } else { &self.path }).await {
             Err(Error::NoNode) => Ok(Vec::new()),
@@ -106,28 +106,28 @@ impl Services {
         }
     }
 
-    /// A copy of a service's instances that follows them.
+    /// Opens a cache of a service's instances that is kept up to date.
     ///
     /// # Errors
-    /// Those of [`Client::cache`].
+    /// The errors of [`Client::cache`].
     pub async fn follow(&self, name: &str) -> Result<Service, Error> {
         let path = self.folder(name);
         let cache = self.client.cache(&path).children().await?;
         Ok(Service { cache, path, read: Mutex::default(), turn: AtomicUsize::new(0) })
     }
 
-    /// Spring Cloud has names of services that are paths.
+    /// The path of a service. In Spring Cloud, a service name can itself be a path.
     fn folder(&self, name: &str) -> String {
         format!("{}/{}", self.path, name.trim_matches('/'))
     }
 }
 
 impl Service {
-    /// All instances at this moment.
+    /// A snapshot of all instances.
     #[must_use]
     pub fn instances(&self) -> Arc<Instances> {
         let (number, nodes) = self.cache.numbered();
-        // Held only to read what has changed.
+        // The mutex is held only while changed instances are parsed.
         let mut read = self.read.lock().unwrap_or_else(PoisonError::into_inner);
         if read.0 < number {
             let mut instances = Instances::default();
@@ -145,7 +145,7 @@ impl Service {
         Arc::clone(&read.1)
     }
 
-    /// One of the instances that want to be used: each time the next one. `None` if there is none.
+    /// Picks an enabled instance, round robin. `None` if there is none.
     #[must_use]
     pub fn choose(&self) -> Option<Arc<Instance>> {
         let instances = self.instances();
@@ -154,7 +154,7 @@ impl Service {
         usable().nth(turn.checked_rem(usable().count())?).cloned()
     }
 
-    /// The copy that they are read from. It tells changes, whether it is current, and why it ends.
+    /// The underlying cache. It reports changes, whether it is current, and why it has ended.
     #[must_use]
     pub fn cache(&self) -> &Cache {
         &self.cache

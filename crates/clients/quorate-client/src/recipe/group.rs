@@ -1,11 +1,11 @@
-//! Groups: processes that join under a name, and see each other come and go.
+//! Groups: processes join under a name, and see each other join and leave.
 
 use crate::recipe::cache::{Cache, Changes};
 use crate::recipe::guard::Turn;
 use crate::{Acl, Bytes, Client, Error, Guard};
 use client_core::{CachedNode, Change, Presence};
 
-/// A group of processes. It is a folder with a node for each member.
+/// A group of processes. It is a znode with one child per member.
 ///
 /// ```no_run
 /// use quorate_client::{Client, Error, Move};
@@ -24,12 +24,12 @@ use client_core::{CachedNode, Change, Presence};
 /// # }
 /// ```
 ///
-/// # What it promises
-/// - **There is one member of each name.** While another session has the name, [`Group::join`] waits: a
-///   process that starts again has it back when its former session is over.
-/// - **A member knows that it may be lost** before the others can see that it is gone. Its token is
-///   greater than that of everyone who had its name before.
-/// - The members that a process sees are a [`Cache`], with all that this promises.
+/// # Guarantees
+/// - **Names are unique.** While another session holds the name, [`Group::join`] waits. A restarted
+///   process gets its name back once its previous session has ended.
+/// - **A member learns that its membership may be lost** before the other members can see it leave.
+///   Its fencing token is greater than that of every previous holder of its name.
+/// - A process reads the member list from a [`Cache`], with all its guarantees.
 #[derive(Clone, Debug)]
 pub struct Group {
     client: Client,
@@ -38,15 +38,17 @@ pub struct Group {
     acl: Vec<Acl>,
 }
 
-/// Whose members the group has. Each library sees only its own.
+/// Which library's znode format the group uses. Each library sees only members in its own format.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum GroupLayout {
-    /// Those of Curator's `GroupMember`.
+    /// The format of Curator's `GroupMember`.
     #[default]
     Curator,
-    /// Those of kazoo's `Party`. They have a name and no data, and there may be several of one name.
+    /// The format of kazoo's `Party`. Members have a name and no data, and names need not be
+    /// unique.
     Party,
-    /// Those of kazoo's `ShallowParty`: the same, with the name in that of the node.
+    /// The format of kazoo's `ShallowParty`: like `Party`, but the name is part of the znode's
+    /// name.
     ShallowParty,
 }
 
@@ -56,19 +58,19 @@ pub enum GroupLayout {
 pub struct Member {
     /// The name that it has joined with.
     pub name: String,
-    /// What it says of itself.
+    /// The data that it has published.
     pub data: Bytes,
-    /// The path of its node.
+    /// The path of its znode.
     pub path: String,
     /// Its fencing token.
     pub token: i64,
-    /// The session that it belongs to; 0 if the node belongs to none.
+    /// The session that owns its znode; 0 if the znode is not ephemeral.
     pub session_id: i64,
-    /// Since when it is there, in milliseconds since 1970, by the clock of a server.
+    /// When it joined, in milliseconds since the Unix epoch, by a server's clock.
     pub since_ms: i64,
 }
 
-/// The members of a group, as a copy that follows it.
+/// A cache of a group's members that is kept up to date.
 #[derive(Clone, Debug)]
 pub struct Members {
     cache: Cache,
@@ -76,30 +78,30 @@ pub struct Members {
     layout: GroupLayout,
 }
 
-/// What the members of a group do.
+/// A membership event.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Move {
-    /// This one has come.
+    /// A member has joined.
     Joined(Member),
-    /// This one has other data.
+    /// A member's data has changed.
     Changed(Member),
-    /// This one has gone.
+    /// A member has left.
     Left(Member),
 }
 
-/// What the members of a group do, as a stream.
+/// A stream of a group's membership events.
 #[derive(Debug)]
 pub struct Moves {
     changes: Changes,
     path: String,
     layout: GroupLayout,
-    /// The second of two moves that come from one change.
+    /// The second of two events that result from one change.
     next: Option<Move>,
 }
 
 /// Groups.
 impl Client {
-    /// The group of a folder. The folder is created when the first member joins.
+    /// The group at this path. Its znode is created when the first member joins.
     #[must_use]
     pub fn group(&self, path: &str) -> Group {
         let (path, layout, acl) = (path.to_owned(), GroupLayout::default(), Acl::open());
@@ -108,24 +110,25 @@ impl Client {
 }
 
 impl Group {
-    /// Has members of this library.
+    /// Uses the given library's znode format.
     #[must_use]
     pub fn layout(self, layout: GroupLayout) -> Group {
         Group { layout, ..self }
     }
 
-    /// The access list of the nodes that are created.
+    /// Sets the ACL of the znodes that are created.
     #[must_use]
     pub fn acl(self, acl: Vec<Acl>) -> Group {
         Group { acl, ..self }
     }
 
-    /// Joins under this name. The member stays until the guard is dropped or released, or the session
-    /// ends. To change the data, set that of [`Guard::path`].
+    /// Joins under this name. The membership lasts until the guard is dropped or released, or the
+    /// session ends. To change the member's data, write to the znode at [`Guard::path`].
     ///
     /// # Errors
-    /// [`Error::InvalidArgument`] if no node can have the name, or data is given to kazoo's members,
-    /// which have none. Otherwise those of [`Lock::take`](crate::Lock::take).
+    /// [`Error::InvalidArgument`] if the name is not a valid znode name, or if data is given with a
+    /// kazoo layout, whose members have none. Otherwise the errors of
+    /// [`Lock::take`](crate::Lock::take).
     pub async fn join(&self, name: &str, data: impl Into<Bytes>) -> Result<Guard, Error> {
         let data = data.into();
         if name.is_empty() || name.contains('/') {
@@ -145,10 +148,10 @@ impl Group {
         Turn::enter(&self.client, presence.recipe())?.guard(true).await?.ok_or(Error::Closed)
     }
 
-    /// The members, as a copy that follows the group.
+    /// Opens a cache of the members that is kept up to date.
     ///
     /// # Errors
-    /// Those of [`Client::cache`].
+    /// The errors of [`Client::cache`].
     pub async fn members(&self) -> Result<Members, Error> {
         let cache = self.client.cache(&self.path).children().await?;
         Ok(Members { cache, path: self.path.clone(), layout: self.layout })
@@ -156,7 +159,7 @@ impl Group {
 }
 
 impl Members {
-    /// The members at this moment, sorted by the names of their nodes.
+    /// The current members, sorted by znode name.
     #[must_use]
     pub fn now(&self) -> Vec<Member> {
         let nodes = self.cache.nodes();
@@ -164,13 +167,13 @@ impl Members {
         members.filter_map(|(name, node)| member(&self.path, name, node, self.layout)).collect()
     }
 
-    /// The copy that they are read from. It says whether it is current, and why it ends.
+    /// The underlying cache. It reports whether it is current, and why it has ended.
     #[must_use]
     pub fn cache(&self) -> &Cache {
         &self.cache
     }
 
-    /// Who comes and goes from now on.
+    /// A stream of the membership events from now on.
     #[must_use]
     pub fn moves(&self) -> Moves {
         let changes = self.cache.changes();
@@ -179,7 +182,7 @@ impl Members {
 }
 
 impl Moves {
-    /// The next move; `None` when the copy has ended.
+    /// The next event; `None` when the cache has ended.
     pub async fn next(&mut self) -> Option<Move> {
         loop {
             if let Some(next) = self.next.take() {
@@ -208,10 +211,10 @@ impl Moves {
     }
 }
 
-/// What kazoo's `Party` puts into the names of its nodes.
+/// The marker that kazoo's `Party` puts into its znode names.
 const PARTY: &str = "__party__";
 
-/// The member that a node stands for; `None` if it is not one of this layout.
+/// The member that a znode represents; `None` if the znode does not match this layout.
 fn member(folder: &str, node: &str, seen: &CachedNode, layout: GroupLayout) -> Option<Member> {
     let CachedNode { data, stat } = seen;
     let text = || String::from_utf8_lossy(data).into_owned();

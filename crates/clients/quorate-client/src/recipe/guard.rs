@@ -1,4 +1,4 @@
-//! What is held, and the way to it: the same for locks and for leases of a semaphore.
+//! Acquiring and holding a resource. Locks and semaphore leases share this code.
 
 use crate::clock;
 use crate::handle::Handle;
@@ -9,8 +9,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 
-/// A lock, or leases of a semaphore, that are held. Clones share them; they are given back when the
-/// last is gone.
+/// A held lock, or held leases of a semaphore. Clones share them, and they are released when the
+/// last clone is dropped.
 #[derive(Clone, Debug)]
 pub struct Guard {
     turn: Arc<Turn>,
@@ -18,7 +18,7 @@ pub struct Guard {
     token: i64,
 }
 
-/// Somebody who wants something or has it. It is given up with this value.
+/// An attempt to acquire or hold a resource. Dropping it cancels the wait or releases the resource.
 #[derive(Debug)]
 pub(super) struct Turn {
     run: Run,
@@ -26,13 +26,13 @@ pub(super) struct Turn {
 }
 
 impl Turn {
-    /// Begins to stand in line.
+    /// Starts the attempt.
     pub(super) fn enter(client: &Client, recipe: impl Recipe + 'static) -> Result<Turn, Error> {
         let (run, news) = Run::watched(client.handle(), recipe)?;
         Ok(Turn { run, news })
     }
 
-    /// The guard; `None` if others come first and this one does not wait.
+    /// Waits for the guard. Returns `None` if other contenders are ahead and `waits` is false.
     pub(super) async fn guard(mut self, waits: bool) -> Result<Option<Guard>, Error> {
         Ok(match self.settled(waits).await? {
             Some(News::Held { path, token }) => Some(Guard::new(self, vec![path], token)),
@@ -41,8 +41,8 @@ impl Turn {
         })
     }
 
-    /// The news that end the wait; `None` if others come first and this one does not wait.
-    #[allow(clippy::wildcard_enum_match_arm)] // each recipe has news of its own
+    /// The update that ends the wait. If `waits` is false, `News::Waiting` ends it too.
+    #[allow(clippy::wildcard_enum_match_arm)] // each recipe has its own updates
     pub(super) async fn settled(&mut self, waits: bool) -> Result<Option<News>, Error> {
         let is_settled = |news: &Option<News>| match news {
             Some(News::Waiting { .. }) => !waits,
@@ -66,23 +66,23 @@ impl Guard {
         Guard { turn: Arc::new(turn), paths, token }
     }
 
-    /// The fencing token: greater than that of everyone who has held this lock before. A store that
-    /// remembers the greatest token that it has seen, and refuses smaller ones, is safe from holders
-    /// that were paused.
+    /// The fencing token, which is greater than that of every previous holder of this lock. A store
+    /// that remembers the greatest token it has seen, and rejects smaller ones, is safe from
+    /// holders that were paused.
     ///
-    /// Those who hold leases of one semaphore at the same time have different tokens.
+    /// Concurrent holders of one semaphore's leases have different tokens.
     #[must_use]
     pub fn token(&self) -> i64 {
         self.token
     }
 
-    /// The path of the node that stands for this guard. The lock is held while it exists.
+    /// The path of this guard's znode. The lock is held while it exists.
     #[must_use]
     pub fn path(&self) -> &str {
         &self.paths[0]
     }
 
-    /// The paths of all nodes that stand for this guard: one for each lease.
+    /// The paths of all of this guard's znodes, one per lease.
     #[must_use]
     pub fn paths(&self) -> &[String] {
         &self.paths
@@ -94,24 +94,24 @@ impl Guard {
         is_held(&self.turn.news.borrow()) && clock::now() < self.handle().shared.certain_until()
     }
 
-    /// How long the session is certain to last if no server answers any more. Work that needs time
-    /// to stop should begin to stop while there is enough left.
+    /// How much longer the session is certain to last, even if no server responds again. Work that
+    /// takes time to stop should start stopping while enough time remains.
     #[must_use]
     pub fn certain_for(&self) -> Duration {
         self.handle().shared.certain_until().since(clock::now())
     }
 
-    /// Waits until the lock may be held by somebody else, and says why. It never comes back: take it
-    /// again.
+    /// Waits until another client may hold the lock, and returns the reason. A lost guard never
+    /// becomes valid again; acquire the lock anew.
     pub async fn lost(&self) -> Error {
         let mut news = self.turn.news.clone();
-        // Without the task there are no more news, and the session is over.
+        // If the task has ended, no more updates follow, and the session has ended.
         let _ = news.wait_for(|news| !is_held(news)).await;
         self.loss().unwrap_or_else(|| self.handle().shared.final_error())
     }
 
-    /// Why the lock is not held any more.
-    #[allow(clippy::wildcard_enum_match_arm)] // other news are no loss
+    /// Why the lock is no longer held.
+    #[allow(clippy::wildcard_enum_match_arm)] // other updates are not losses
     pub(super) fn loss(&self) -> Option<Error> {
         match &*self.turn.news.borrow() {
             Some(News::Lost(loss) | News::Failed(loss)) => Some(loss.clone().into()),
@@ -120,26 +120,27 @@ impl Guard {
         }
     }
 
-    /// Does all operations of a transaction if the lock is still held, and none otherwise: then the
-    /// error is [`Error::LockDeleted`]. The servers decide that, so no pause can come in between.
+    /// Applies a transaction only if the lock is still held, and otherwise fails with
+    /// [`Error::LockDeleted`]. The servers check this atomically with the transaction, so a pause
+    /// of this process cannot intervene.
     ///
     /// # Errors
-    /// Those of [`Client::multi`].
+    /// The errors of [`Client::multi`].
     pub async fn write(&self, transaction: Transaction) -> Result<Vec<OpResult>, Error> {
         write(self.handle(), self.paths.iter(), transaction).await
     }
 
-    /// Gives the lock back, and waits until that is done. Dropping the guard does the same without
-    /// waiting. While there are other clones, the lock stays held.
+    /// Releases the lock, and waits until the release is complete. Dropping the guard releases it
+    /// without waiting. The lock stays held while other clones exist.
     ///
     /// # Errors
-    /// [`Error::NoAuth`] if the access list of the folder does not let this client delete its node:
-    /// then the lock stays held until the session ends.
+    /// [`Error::NoAuth`] if the parent's ACL does not let this client delete its znode. The lock
+    /// then stays held until the session ends.
     pub async fn release(self) -> Result<(), Error> {
         self.give_back().await
     }
 
-    /// Gives the lock back at once. The result waits until that is done.
+    /// Starts the release immediately. The returned future waits until it is complete.
     pub(super) fn give_back(self) -> impl Future<Output = Result<(), Error>> + Send + 'static {
         let mut news = self.turn.news.clone();
         let is_last = Arc::strong_count(&self.turn) == 1;
@@ -157,7 +158,7 @@ impl Guard {
         }
     }
 
-    /// The latest news of what is held.
+    /// A receiver of the recipe's latest update.
     pub(super) fn news(&self) -> watch::Receiver<Option<News>> {
         self.turn.news.clone()
     }
@@ -167,7 +168,7 @@ impl Guard {
     }
 }
 
-/// Does a transaction if all these nodes are there.
+/// Applies a transaction if all these znodes exist.
 pub(super) async fn write(
     handle: &Handle,
     paths: impl Iterator<Item = &String>,

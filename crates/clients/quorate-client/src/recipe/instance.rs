@@ -1,5 +1,5 @@
-//! An instance of a service, as Curator's discovery writes it: JSON, also with fields that are not known
-//! here. They are kept as they are.
+//! A service instance in the JSON format of Curator's service discovery. Unknown fields are
+//! preserved.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -18,25 +18,25 @@ use serde_json::{Map, Value};
 pub struct Instance {
     /// The name of the service.
     pub name: String,
-    /// What tells it from the other instances of the service.
+    /// The id, which is unique among the instances of the service.
     pub id: String,
     /// Its host: a name or an IP address.
     #[serde(default)]
     pub address: Option<String>,
-    /// Its port. Java allows numbers here that are none of a port.
+    /// Its port. Java programs can store numbers here that are not valid ports.
     #[serde(default)]
     pub port: Option<i32>,
     /// Its port for TLS.
     #[serde(default)]
     pub ssl_port: Option<i32>,
-    /// Whatever else the service says of itself. Java programs name the class in a field `@class`, and
+    /// Application-defined data. Java programs name the payload's class in the field `@class`, and
     /// read only payloads of the class that they expect.
     #[serde(default)]
     pub payload: Value,
-    /// When it was registered, in milliseconds since 1970.
+    /// When it was registered, in milliseconds since the Unix epoch.
     #[serde(default, rename = "registrationTimeUTC")]
     pub registration_time_ms: i64,
-    /// How long its node lives.
+    /// The lifetime of its znode.
     #[serde(default)]
     pub service_type: ServiceType,
     /// How its URI is built.
@@ -47,21 +47,21 @@ pub struct Instance {
     pub other: Map<String, Value>,
 }
 
-/// How long the node of an instance lives.
+/// The lifetime of an instance's znode.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
 #[non_exhaustive]
 pub enum ServiceType {
-    /// As long as the session.
+    /// The znode lasts as long as the session.
     #[default]
     Dynamic,
-    /// Until somebody deletes it.
+    /// The znode lasts until a client deletes it.
     Static,
-    /// The same.
+    /// Same as `Static`.
     Permanent,
-    /// As long as the session, with a number in its name.
+    /// Like `Dynamic`, with a sequence number in the znode's name.
     DynamicSequential,
-    /// Another type, by its name.
+    /// An unknown type, with its name.
     #[serde(untagged)]
     Other(String),
 }
@@ -69,16 +69,16 @@ pub enum ServiceType {
 /// A URI with variables, such as `{scheme}://{address}:{port}`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UriSpec {
-    /// Its texts and variables in their order.
+    /// The literals and variables, in order.
     pub parts: Vec<UriPart>,
 }
 
-/// A text or a variable of a URI.
+/// A literal or a variable in a URI.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UriPart {
-    /// The text, or the name of the variable.
+    /// The literal text, or the name of the variable.
     pub value: String,
-    /// Which of them it is.
+    /// Whether this part is a variable.
     pub variable: bool,
 }
 
@@ -100,33 +100,34 @@ impl Instance {
         }
     }
 
-    /// The same with this address.
+    /// Sets the address and port.
     #[must_use]
     pub fn at(self, address: &str, port: u16) -> Instance {
         Instance { address: Some(address.to_owned()), port: Some(port.into()), ..self }
     }
 
-    /// The same with this payload.
+    /// Sets the payload.
     #[must_use]
     pub fn payload(self, payload: Value) -> Instance {
         Instance { payload, ..self }
     }
 
-    /// Reads what a program has registered.
+    /// Parses a registered instance.
     ///
     /// # Errors
-    /// What is wrong with the JSON, and where.
+    /// A description of the JSON error and its position.
     pub fn from_json(json: &[u8]) -> Result<Instance, String> {
         serde_json::from_slice(json).map_err(|error| error.to_string())
     }
 
-    /// What a program registers.
+    /// The JSON that is stored when the instance is registered.
     #[must_use]
     pub fn to_json(&self) -> String {
         serde_json::to_string(self).expect("all keys are texts")
     }
 
-    /// Whether it wants to be used. Curator has a field for that, Spring Cloud a status in the metadata.
+    /// Whether the instance accepts traffic. Curator stores this in a field, Spring Cloud as a
+    /// status in the metadata.
     #[must_use]
     pub fn is_enabled(&self) -> bool {
         let status = &self.payload["metadata"]["instance_status"];
@@ -134,8 +135,8 @@ impl Instance {
         is_up && self.other.get("enabled") != Some(&Value::Bool(false))
     }
 
-    /// Its URI, by its own rule or `{scheme}://{address}:{port}`. With a port for TLS the scheme is
-    /// `https`. What is not known is left out.
+    /// The instance's URI, built from its `uri_spec` or else `{scheme}://{address}:{port}`. The
+    /// scheme is `https` if it has a TLS port. Variables without a value are left out.
     #[must_use]
     pub fn uri(&self) -> String {
         let number = |number: Option<i32>| number.map(|number| number.to_string());
@@ -166,7 +167,7 @@ impl Instance {
 }
 
 impl UriSpec {
-    /// The rule that this text describes: names of variables stand in braces.
+    /// Parses a URI template, in which variable names are in braces.
     #[must_use]
     pub fn new(text: &str) -> UriSpec {
         let mut parts = Vec::new();
@@ -187,7 +188,7 @@ impl UriSpec {
 mod tests {
     use super::{Instance, ServiceType, UriSpec};
 
-    /// As a program with Spring Cloud registers itself, and with fields that nobody knows.
+    /// A registration as Spring Cloud writes it, with some unknown fields added.
     const SPRING: &str = r#"{"name":"shop","id":"6d4e","address":"shop1","port":8005,"sslPort":null,"payload":{"@class":"org.springframework.cloud.zookeeper.discovery.ZookeeperInstance","id":"application-1","metadata":{"instance_status":"UP"},"name":"shop"},"registrationTimeUTC":1610116500446,"serviceType":"DYNAMIC","uriSpec":{"parts":[{"value":"scheme","variable":true},{"value":"://","variable":false},{"value":"address","variable":true},{"value":":","variable":false},{"value":"port","variable":true}]},"enabled":true,"later":[1,{"a":2.5}]}"#;
 
     #[test]

@@ -1,4 +1,4 @@
-//! Locks that Java and Python programs respect, and that say when they may be lost.
+//! Locks that interoperate with Java and Python programs, and that report when they may be lost.
 
 use crate::recipe::contender::names;
 use crate::recipe::guard::Turn;
@@ -6,7 +6,7 @@ use crate::{Acl, Bytes, Client, Contender, Error, Guard, Layout};
 use client_core::{Line, Place, Role};
 use std::time::Duration;
 
-/// A lock that stands for a node of the tree. Whoever takes it waits behind those who came before.
+/// A distributed lock at a znode path. Clients acquire it in the order of their requests.
 ///
 /// ```no_run
 /// use quorate_client::{Client, Error, Transaction};
@@ -18,7 +18,7 @@ use std::time::Duration;
 ///     () = write_report(guard.token()) => {}
 ///     loss = guard.lost() => return Err(loss),
 /// }
-/// // Done only if the lock is still held.
+/// // Applied only if the lock is still held.
 /// guard.write(Transaction::new().set("/report", "done", None)).await?;
 /// guard.release().await?;
 /// # Ok(())
@@ -26,15 +26,16 @@ use std::time::Duration;
 /// # async fn write_report(_: i64) {}
 /// ```
 ///
-/// # What it promises
-/// - Two guards of one lock are never held at the same time, if each holder stops when its guard is
-///   lost. **A holder that does not notice in time can still act**: a paused process does not see the
-///   clock. What must never happen twice needs [`Guard::write`], or a store that compares
-///   [`Guard::token`].
-/// - A guard is lost before servers can give the lock to others: by this client's own clock, also
-///   without a connection, and counting the time in which the machine slept.
-/// - Waiting costs nothing, and only the next one is woken. A wait that is dropped leaves nothing
-///   behind.
+/// # Guarantees
+/// - Two guards of one lock are never held at the same time, provided that each holder stops when
+///   its guard is lost. **A holder that does not detect the loss in time can still act**, because a
+///   paused process cannot check the clock. For actions that must never happen twice, use
+///   [`Guard::write`], or a store that checks [`Guard::token`].
+/// - A guard is reported as lost before the servers can grant the lock to another client. The
+///   client determines this by its own clock, even without a connection, and counts time during
+///   which the machine was suspended.
+/// - Waiters do not poll, and a release wakes only the next waiter. A cancelled wait leaves no
+///   znode behind.
 #[derive(Clone, Debug)]
 pub struct Lock {
     client: Client,
@@ -47,25 +48,26 @@ pub struct Lock {
 
 /// Locks.
 impl Client {
-    /// The lock of a node. The node and those above it are created when they are needed.
+    /// The exclusive lock at this path. The znode and its parents are created on demand.
     #[must_use]
     pub fn lock(&self, path: &str) -> Lock {
         self.lock_as(path, Role::Lock)
     }
 
-    /// The same lock for many readers or one writer: this is the readers' side.
+    /// The read side of a read-write lock, which admits many readers or one writer.
     #[must_use]
     pub fn read_lock(&self, path: &str) -> Lock {
         self.lock_as(path, Role::Read)
     }
 
-    /// The writer's side of [`Client::read_lock`].
+    /// The write side of [`Client::read_lock`].
     #[must_use]
     pub fn write_lock(&self, path: &str) -> Lock {
         self.lock_as(path, Role::Write)
     }
 
-    /// The leadership of a group: who holds it, leads. Curator has it as `LeaderLatch`.
+    /// A leader election: the holder of this lock is the leader. Compatible with Curator's
+    /// `LeaderLatch`.
     #[must_use]
     pub fn leadership(&self, path: &str) -> Lock {
         self.lock_as(path, Role::Lead)
@@ -84,45 +86,47 @@ impl Client {
 }
 
 impl Lock {
-    /// Uses the names that this library gives its nodes, so that programs with it take part. The
-    /// default is Curator.
+    /// Uses the given library's naming scheme for znodes, so that programs that use that library
+    /// share the lock. The default is Curator.
     #[must_use]
     pub fn layout(self, layout: Layout) -> Lock {
         Lock { layout, ..self }
     }
 
-    /// Says who this is, for those who ask who holds the lock.
+    /// Sets the data of this client's znode, which identifies it to clients that list the
+    /// contenders.
     #[must_use]
     pub fn owner(self, owner: impl Into<Bytes>) -> Lock {
         Lock { owner: owner.into(), ..self }
     }
 
-    /// The access list of the nodes that are created.
+    /// Sets the ACL of the znodes that are created.
     #[must_use]
     pub fn acl(self, acl: Vec<Acl>) -> Lock {
         Lock { acl, ..self }
     }
 
-    /// Waits until the lock is held. Dropping the future gives up the place in the line.
+    /// Waits until the lock is acquired. Dropping the future leaves the queue.
     ///
     /// # Errors
-    /// The session is over, the access lists forbid it, or somebody deletes the nodes of the lock.
+    /// The session has ended, an ACL denies the operation, or another client deleted the lock's
+    /// znodes.
     pub async fn take(&self) -> Result<Guard, Error> {
         self.enter()?.guard(true).await?.ok_or(Error::Closed)
     }
 
-    /// Takes the lock if nobody else has it.
+    /// Acquires the lock if it is free, without waiting for other clients.
     ///
     /// # Errors
-    /// Those of [`Lock::take`].
+    /// The errors of [`Lock::take`].
     pub async fn try_take(&self) -> Result<Option<Guard>, Error> {
         self.enter()?.guard(false).await
     }
 
-    /// Waits for the lock for some time at most; `None` if that was not enough.
+    /// Like [`Lock::take`], but returns `None` after the timeout.
     ///
     /// # Errors
-    /// Those of [`Lock::take`].
+    /// The errors of [`Lock::take`].
     pub async fn take_within(&self, time: Duration) -> Result<Option<Guard>, Error> {
         match tokio::time::timeout(time, self.take()).await {
             Ok(taken) => taken.map(Some),
@@ -130,11 +134,11 @@ impl Lock {
         }
     }
 
-    /// Does some work while the lock is held. When the lock is lost, the work is dropped where it
-    /// stands: at its next `await`.
+    /// Runs `work` while holding the lock. If the lock is lost, the work is dropped at its next
+    /// `await`.
     ///
     /// # Errors
-    /// Those of [`Lock::take`], and why the lock was lost.
+    /// The errors of [`Lock::take`], and the reason why the lock was lost.
     pub async fn hold<T>(&self, work: impl AsyncFnOnce(&Guard) -> T) -> Result<T, Error> {
         let guard = self.take().await?;
         let done = tokio::select! {
@@ -146,10 +150,11 @@ impl Lock {
         Ok(done)
     }
 
-    /// Who holds the lock, and behind it who waits, in their order.
+    /// The holders of the lock, followed by the waiters in queue order.
     ///
     /// # Errors
-    /// Those of [`Client::children`] and [`Client::get`], except that a node may be missing.
+    /// The errors of [`Client::children`] and [`Client::get`], except that a missing znode is not
+    /// an error.
     pub async fn contenders(&self) -> Result<Vec<Contender>, Error> {
         let line = self.line(0);
         let names = line.sorted(names(&self.client, &self.path).await?);

@@ -8,14 +8,14 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
-/// Several locks that are taken together.
+/// Several locks that are acquired together.
 ///
 /// ```no_run
 /// # use quorate_client::{Client, Error, Locks, Transaction};
 /// # async fn run(client: Client) -> Result<(), Error> {
 /// let accounts = Locks::new([client.lock("/accounts/7"), client.lock("/accounts/3")])?;
 /// let guards = accounts.take().await?;
-/// // Done only if both locks are still held.
+/// // Applied only if both locks are still held.
 /// let move_money = Transaction::new().set("/balance/7", "10", None).set("/balance/3", "90", None);
 /// guards.write(move_money).await?;
 /// guards.release().await?;
@@ -23,31 +23,32 @@ use std::time::Duration;
 /// # }
 /// ```
 ///
-/// # What it promises
-/// - All locks are held or none. A wait that is dropped or fails gives back those that it had.
-/// - Programs that take their locks this way never wait for each other in a circle, in whatever order
-///   they name them: the locks are taken in the order of their paths. A program that holds one lock
-///   while it takes another by itself must keep to that order too, in any language.
+/// # Guarantees
+/// - Either all locks are held or none is. A wait that is cancelled or fails releases the locks
+///   that it has acquired.
+/// - Programs that acquire their locks this way never deadlock, in whatever order they list them,
+///   because the locks are acquired in path order. Any other program, in any language, that
+///   acquires one lock while holding another must follow the same order.
 #[derive(Clone, Debug)]
 pub struct Locks {
-    /// In the order of their paths, each with its position in the caller's order.
+    /// The locks in path order, each with its position in the caller's list.
     sorted: Vec<(usize, Lock)>,
 }
 
-/// Several locks that are held. They are given back with this value, except those of which there are
+/// Several held locks. Dropping this value releases them, except for locks whose guards have other
 /// clones.
 #[derive(Clone, Debug)]
 pub struct Guards {
-    /// In the order in which the caller has named the locks.
+    /// In the order in which the caller listed the locks.
     guards: Vec<Guard>,
 }
 
 impl Locks {
-    /// These locks of one client.
+    /// Combines locks of one client.
     ///
     /// # Errors
-    /// [`Error::InvalidArgument`] if there are none, if two of them have the same path and so would
-    /// wait for each other, or if they belong to different sessions.
+    /// [`Error::InvalidArgument`] if there are no locks, if two have the same path and would
+    /// deadlock, or if they belong to different sessions.
     pub fn new(locks: impl IntoIterator<Item = Lock>) -> Result<Locks, Error> {
         let mut sorted: Vec<(usize, Lock)> = locks.into_iter().enumerate().collect();
         sorted.sort_by(|(_, one), (_, other)| one.path().cmp(other.path()));
@@ -65,11 +66,11 @@ impl Locks {
         }
     }
 
-    /// Waits until all locks are held. Dropping the future gives up all of them.
+    /// Waits until all locks are acquired. Dropping the future releases all of them.
     ///
     /// # Errors
-    /// Those of [`Lock::take`]. Then none is held. A lock that is lost while the others are waited for
-    /// is an error too.
+    /// The errors of [`Lock::take`], or the loss of one lock while waiting for another. After an
+    /// error no lock is held.
     pub async fn take(&self) -> Result<Guards, Error> {
         let mut guards = Guards { guards: Vec::new() };
         for (_, lock) in &self.sorted {
@@ -86,10 +87,10 @@ impl Locks {
         Ok(self.in_callers_order(guards))
     }
 
-    /// Takes all locks if nobody else has any of them.
+    /// Acquires all locks if all of them are free.
     ///
     /// # Errors
-    /// Those of [`Lock::take`].
+    /// The errors of [`Lock::take`].
     pub async fn try_take(&self) -> Result<Option<Guards>, Error> {
         let mut guards = Guards { guards: Vec::new() };
         for (_, lock) in &self.sorted {
@@ -101,10 +102,10 @@ impl Locks {
         Ok(Some(self.in_callers_order(guards)))
     }
 
-    /// Waits for all locks for some time at most; `None` if that was not enough.
+    /// Like [`Locks::take`], but returns `None` after the timeout.
     ///
     /// # Errors
-    /// Those of [`Locks::take`].
+    /// The errors of [`Locks::take`].
     pub async fn take_within(&self, time: Duration) -> Result<Option<Guards>, Error> {
         match tokio::time::timeout(time, self.take()).await {
             Ok(taken) => taken.map(Some),
@@ -121,8 +122,8 @@ impl Locks {
 }
 
 impl Guards {
-    /// The guard of each lock, in the order in which the locks were named. Each has a token of its
-    /// own: a store that compares tokens needs that of the lock which guards it.
+    /// The guard of each lock, in the order in which the caller listed the locks. Each has its own
+    /// fencing token, and a store must be given the token of the lock that protects it.
     #[must_use]
     pub fn each(&self) -> &[Guard] {
         &self.guards
@@ -134,7 +135,7 @@ impl Guards {
         self.guards.iter().all(Guard::is_held)
     }
 
-    /// Waits until any of the locks may be held by somebody else, and says why.
+    /// Waits until another client may hold any of the locks, and returns the reason.
     pub async fn lost(&self) -> Error {
         let mut losses: Vec<Pin<Box<dyn Future<Output = Error> + Send + '_>>> = Vec::new();
         for guard in &self.guards {
@@ -147,20 +148,20 @@ impl Guards {
         .await
     }
 
-    /// Does all operations of a transaction if all locks are still held, and none otherwise: then the
-    /// error is [`Error::LockDeleted`].
+    /// Applies a transaction only if all locks are still held, and otherwise fails with
+    /// [`Error::LockDeleted`].
     ///
     /// # Errors
-    /// Those of [`Client::multi`](crate::Client::multi).
+    /// The errors of [`Client::multi`](crate::Client::multi).
     pub async fn write(&self, transaction: Transaction) -> Result<Vec<OpResult>, Error> {
         let paths = self.guards.iter().flat_map(Guard::paths);
         guard::write(self.guards[0].handle(), paths, transaction).await
     }
 
-    /// Gives all locks back at once, and waits until that is done.
+    /// Releases all locks concurrently, and waits until the releases are complete.
     ///
     /// # Errors
-    /// Those of [`Guard::release`], of the first lock that has one.
+    /// The first error of [`Guard::release`] among the locks.
     pub async fn release(self) -> Result<(), Error> {
         let mut outcome = Ok(());
         let ends: Vec<_> = self.guards.into_iter().map(Guard::give_back).collect();

@@ -1,4 +1,4 @@
-//! Queues: work for many processes, each item for one of them.
+//! Work queues: many processes consume from a queue, and each item goes to one of them.
 
 use crate::recipe::guard::{Guard, Turn, is_held};
 use crate::recipe::{Run, finish};
@@ -7,7 +7,7 @@ use client_core::{Confirmation, News};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A queue of items, which any process puts in and any process takes out.
+/// A distributed work queue. Any process can put and take items.
 ///
 /// ```no_run
 /// # async fn run(client: quorate_client::Client) -> Result<(), quorate_client::Error> {
@@ -23,15 +23,17 @@ use std::time::Duration;
 /// # async fn resize(_: &[u8]) {}
 /// ```
 ///
-/// # What it promises
-/// - An item that was taken and not confirmed comes back to the others: when its [`Taken`] is dropped,
-///   or when the session of the taker is over.
-/// - An item is put once, also when the reply is lost, and confirmed by one taker only. **It may be
-///   worked on twice**: when a taker dies, nobody knows how far it came.
-/// - Items come in the order in which they were put, those of lower priority first. Takers do not wait
-///   for each other, so several of them may begin with neighbours in another order.
+/// # Guarantees
+/// - An item that was taken but not confirmed returns to the queue when its [`Taken`] is dropped,
+///   or when the consumer's session ends.
+/// - An item is enqueued exactly once, even if the reply is lost, and only one consumer confirms
+///   it. **It may be processed twice**, because the progress of a consumer that dies is unknown.
+/// - Items are delivered in the order in which they were put, lowest priority value first.
+///   Consumers do not wait for each other, so concurrent consumers may start on nearby items in a
+///   different order.
 ///
-/// Keep the value and clone it: what it knows of the queue need not be read again for each item.
+/// Keep the `Queue` and clone it: it caches the item list, so that it need not be read again for
+/// each item.
 #[derive(Clone, Debug)]
 pub struct Queue {
     inner: Arc<Inner>,
@@ -45,7 +47,7 @@ struct Inner {
     queue: client_core::Queue,
 }
 
-/// An item that was taken. It goes back to the queue with this value, unless it is confirmed.
+/// An item that was taken. Dropping it without confirming returns it to the queue.
 #[derive(Debug)]
 pub struct Taken {
     guard: Guard,
@@ -55,7 +57,7 @@ pub struct Taken {
 
 /// Queues.
 impl Client {
-    /// The queue of a node. The node and those above it are created when they are needed.
+    /// The queue at this path. The znode and its parents are created on demand.
     #[must_use]
     pub fn queue(&self, path: &str) -> Queue {
         Queue::new(self, path, None, Layout::default(), Acl::open())
@@ -80,43 +82,47 @@ impl Queue {
         Queue { inner: Arc::new(Inner { client, path, taken, queue }) }
     }
 
-    /// Uses the names and the data of this library, so that programs with it take part. The default is
-    /// Curator's `DistributedQueue`; the other one is kazoo's `LockingQueue`.
+    /// Uses the given library's names and data format, so that programs that use that library share
+    /// the queue. The default is Curator's `DistributedQueue`; the alternative is kazoo's
+    /// `LockingQueue`.
     #[must_use]
     pub fn layout(self, layout: Layout) -> Queue {
         let Inner { client, path, taken, queue } = &*self.inner;
         Queue::new(client, path, taken.clone(), layout, queue.acl.clone())
     }
 
-    /// The folder that says which items are taken. All takers must name the same one: it is what
-    /// Curator calls `lockPath`. The default is the path with `-taken`, and for kazoo's
-    /// `LockingQueue` its own folder. With a folder of its own, kazoo's layout fits its plain `Queue`.
+    /// Sets the parent znode of the locks on taken items, which Curator calls `lockPath`. All
+    /// consumers must use the same path. The default is the queue's path with the suffix `-taken`
+    /// or, with kazoo's layout, the child `taken` that `LockingQueue` uses. With an explicit path,
+    /// kazoo's layout matches its plain `Queue`.
     #[must_use]
     pub fn taken_at(self, path: &str) -> Queue {
         let Inner { client, path: items, queue, .. } = &*self.inner;
         Queue::new(client, items, Some(path.to_owned()), queue.layout, queue.acl.clone())
     }
 
-    /// The access list of the nodes that are created.
+    /// Sets the ACL of the znodes that are created.
     #[must_use]
     pub fn acl(self, acl: Vec<Acl>) -> Queue {
         let Inner { client, path, taken, queue } = &*self.inner;
         Queue::new(client, path, taken.clone(), queue.layout, acl)
     }
 
-    /// Puts an item into the queue. If the future is dropped, the item may be there or not.
+    /// Puts an item into the queue. If the future is dropped, the item may or may not have been
+    /// enqueued.
     ///
     /// # Errors
-    /// The session is over, the access lists forbid it, or the item is too large for a node.
+    /// The session has ended, an ACL denies the operation, or the item is too large for a znode.
     pub async fn put(&self, data: impl Into<Bytes>) -> Result<(), Error> {
         self.put_as(data.into(), None).await
     }
 
-    /// Puts an item into the queue that comes before all with a greater number. kazoo allows 0 to 999,
-    /// and its default is 100. In a queue of Curator either all items have a priority or none.
+    /// Puts an item into the queue, ahead of all items with a greater priority value. kazoo allows
+    /// 0 to 999, and its default is 100. In a Curator queue, either all items have a priority or
+    /// none has.
     ///
     /// # Errors
-    /// Those of [`Queue::put`], and [`Error::InvalidArgument`].
+    /// The errors of [`Queue::put`], and [`Error::InvalidArgument`].
     pub async fn put_with_priority(
         &self,
         data: impl Into<Bytes>,
@@ -134,27 +140,27 @@ impl Queue {
         finish(&self.inner.client, recipe).await.map(drop)
     }
 
-    /// Waits for an item. Dropping the future gives up.
+    /// Waits for an item. Dropping the future cancels the wait.
     ///
     /// # Errors
-    /// The session is over, the access lists forbid it, or an item has data that this layout does not
-    /// have ([`Error::Unfit`]): that one stays in the queue.
+    /// The session has ended, an ACL denies the operation, or an item's data does not match the
+    /// layout ([`Error::Unfit`]). Such an item stays in the queue.
     pub async fn take(&self) -> Result<Taken, Error> {
         self.enter(true).await?.ok_or(Error::Closed)
     }
 
-    /// Takes an item if there is one that nobody has.
+    /// Takes an item if one is available, without waiting.
     ///
     /// # Errors
-    /// Those of [`Queue::take`].
+    /// The errors of [`Queue::take`].
     pub async fn try_take(&self) -> Result<Option<Taken>, Error> {
         self.enter(false).await
     }
 
-    /// Waits for an item for some time at most; `None` if that was not enough.
+    /// Like [`Queue::take`], but returns `None` after the timeout.
     ///
     /// # Errors
-    /// Those of [`Queue::take`].
+    /// The errors of [`Queue::take`].
     pub async fn take_within(&self, time: Duration) -> Result<Option<Taken>, Error> {
         match tokio::time::timeout(time, self.take()).await {
             Ok(taken) => taken.map(Some),
@@ -178,7 +184,7 @@ impl Queue {
 impl Drop for Inner {
     fn drop(&mut self) {
         if !self.queue.is_clean() {
-            // Without a session nothing is left.
+            // If the session has ended, there is nothing to clean up.
             let _ = Run::begin(self.client.handle(), self.queue.clone().clean(), drop);
         }
     }
@@ -192,38 +198,40 @@ impl Taken {
         self.items.first().unwrap_or(&NONE)
     }
 
-    /// The data of all items, if they were put together, as Curator's `putMulti` does. They are
+    /// The data of all items, if they were put as one batch, as by Curator's `putMulti`. They are
     /// confirmed together.
     #[must_use]
     pub fn all(&self) -> &[Bytes] {
         &self.items
     }
 
-    /// The fencing token: greater than that of everyone who has had this item before.
+    /// The fencing token, which is greater than that of every consumer that held this item before.
     #[must_use]
     pub fn token(&self) -> i64 {
         self.guard.token()
     }
 
-    /// Waits until the item may belong to somebody else, and says why.
+    /// Waits until another consumer may hold the item, and returns the reason.
     pub async fn lost(&self) -> Error {
         self.guard.lost().await
     }
 
-    /// Does all operations of a transaction if the item is still held, and none otherwise: then the
-    /// error is [`Error::LockDeleted`].
+    /// Applies a transaction only if the item is still held, and otherwise fails with
+    /// [`Error::LockDeleted`].
     ///
     /// # Errors
-    /// Those of [`Client::multi`].
+    /// The errors of [`Client::multi`].
     pub async fn write(&self, transaction: Transaction) -> Result<Vec<OpResult>, Error> {
         self.guard.write(transaction).await
     }
 
-    /// The item is done: deletes it for good. That goes on if the future is dropped.
+    /// Confirms that the item is processed, and deletes it permanently. The deletion continues if
+    /// the future is dropped.
     ///
     /// # Errors
-    /// [`Error::LockDeleted`] if this one did not hold the item any more, and
-    /// [`Error::OutcomeUnknown`] if the session has ended meanwhile. The item may come again then.
+    /// [`Error::LockDeleted`] if this consumer no longer held the item, and
+    /// [`Error::OutcomeUnknown`] if the session has ended meanwhile. The item may then be delivered
+    /// again.
     pub async fn confirm(self) -> Result<(), Error> {
         let mut news = self.guard.news();
         self.confirmation.confirm();
@@ -238,12 +246,12 @@ impl Taken {
         }
     }
 
-    /// Gives the item back to the queue, and waits until that is done. Dropping it does the same without
-    /// waiting.
+    /// Returns the item to the queue, and waits until that is complete. Dropping the item does the
+    /// same without waiting.
     ///
     /// # Errors
-    /// [`Error::NoAuth`] if the access list does not allow it: then the item comes back when the
-    /// session ends.
+    /// [`Error::NoAuth`] if the ACL denies it. The item then returns to the queue when the session
+    /// ends.
     pub async fn give_back(self) -> Result<(), Error> {
         self.guard.release().await
     }

@@ -1,4 +1,4 @@
-//! Semaphores: locks that so many hold together, with those of Java and Python programs.
+//! Counting semaphores that interoperate with Java and Python programs.
 
 use crate::recipe::contender::names;
 use crate::recipe::guard::Turn;
@@ -6,7 +6,7 @@ use crate::{Acl, Bytes, Client, Contender, Error, Guard, Layout};
 use client_core::LEASES_MAX;
 use std::time::Duration;
 
-/// A semaphore: so many leases, which processes on any machine share.
+/// A semaphore: a fixed number of leases, shared by processes on any machine.
 ///
 /// ```no_run
 /// # async fn run(client: quorate_client::Client) -> Result<(), quorate_client::Error> {
@@ -23,13 +23,14 @@ use std::time::Duration;
 /// # async fn print() {}
 /// ```
 ///
-/// # What it promises
-/// - There are never more leases than the semaphore has, if each holder stops when its guard is lost,
-///   **and if all programs name the same size**. With kazoo's names another size is refused, as the
-///   node remembers it. With Curator's names nobody checks it.
-/// - Leases are given in the order in which they were asked for. Waiting costs nothing, and only the
-///   next one is woken.
-/// - A wait that is dropped leaves nothing behind.
+/// # Guarantees
+/// - The number of held leases never exceeds the size, provided that each holder stops when its
+///   guard is lost, **and that all programs use the same size**. With kazoo's layout the znode
+///   stores the size, and a different size is rejected. With Curator's layout the size is not
+///   checked.
+/// - Leases are granted in request order. Waiters do not poll, and a release wakes only the next
+///   waiter.
+/// - A cancelled wait leaves no znode behind.
 #[derive(Clone, Debug)]
 pub struct Semaphore {
     client: Client,
@@ -37,8 +38,8 @@ pub struct Semaphore {
 }
 
 impl Client {
-    /// The semaphore of a node, with so many leases. The node and those above it are created when
-    /// they are needed.
+    /// The semaphore at this path, with `size` leases. The znode and its parents are created on
+    /// demand.
     #[must_use]
     pub fn semaphore(&self, path: &str, size: u32) -> Semaphore {
         let settings = client_core::Semaphore {
@@ -55,57 +56,59 @@ impl Client {
 }
 
 impl Semaphore {
-    /// Uses the names that this library gives its nodes, so that programs with it take part. The
-    /// default is Curator.
+    /// Uses the given library's naming scheme for znodes, so that programs that use that library
+    /// share the semaphore. The default is Curator.
     #[must_use]
     pub fn layout(mut self, layout: Layout) -> Semaphore {
         self.settings.layout = layout;
         self
     }
 
-    /// Says who this is, for those who ask who holds the leases.
+    /// Sets the data of this client's znodes, which identifies it to clients that list the
+    /// contenders.
     #[must_use]
     pub fn owner(mut self, owner: impl Into<Bytes>) -> Semaphore {
         self.settings.data = owner.into();
         self
     }
 
-    /// The access list of the nodes that are created.
+    /// Sets the ACL of the znodes that are created.
     #[must_use]
     pub fn acl(mut self, acl: Vec<Acl>) -> Semaphore {
         self.settings.acl = acl;
         self
     }
 
-    /// Waits for a lease. Dropping the future gives up the place in the line.
+    /// Waits for a lease. Dropping the future leaves the queue.
     ///
     /// # Errors
-    /// The session is over, the access lists forbid it, somebody deletes the nodes of the semaphore,
-    /// or it has another size ([`Error::Unfit`]).
+    /// The session has ended, an ACL denies the operation, another client deleted the semaphore's
+    /// znodes, or the semaphore has a different size ([`Error::Unfit`]).
     pub async fn take(&self) -> Result<Guard, Error> {
         self.take_many(1).await
     }
 
-    /// Waits for so many leases, and gets all together. One guard stands for them.
+    /// Waits for `count` leases, and acquires them atomically. One guard represents all of them.
     ///
     /// # Errors
-    /// Those of [`Semaphore::take`], and [`Error::InvalidArgument`] if there can never be as many.
+    /// The errors of [`Semaphore::take`], and [`Error::InvalidArgument`] if that many leases can
+    /// never be acquired.
     pub async fn take_many(&self, count: u32) -> Result<Guard, Error> {
         self.enter(count)?.guard(true).await?.ok_or(Error::Closed)
     }
 
-    /// Takes a lease if one is free and nobody comes first.
+    /// Acquires a lease if one is free and no other client is ahead.
     ///
     /// # Errors
-    /// Those of [`Semaphore::take`].
+    /// The errors of [`Semaphore::take`].
     pub async fn try_take(&self) -> Result<Option<Guard>, Error> {
         self.enter(1)?.guard(false).await
     }
 
-    /// Waits for a lease for some time at most; `None` if that was not enough.
+    /// Like [`Semaphore::take`], but returns `None` after the timeout.
     ///
     /// # Errors
-    /// Those of [`Semaphore::take`].
+    /// The errors of [`Semaphore::take`].
     pub async fn take_within(&self, time: Duration) -> Result<Option<Guard>, Error> {
         match tokio::time::timeout(time, self.take()).await {
             Ok(taken) => taken.map(Some),
@@ -113,11 +116,12 @@ impl Semaphore {
         }
     }
 
-    /// Who holds leases, and behind them who waits, in their order. Someone who holds several is there
-    /// several times.
+    /// The holders of leases, followed by the waiters in queue order. A client appears once for
+    /// each lease that it holds.
     ///
     /// # Errors
-    /// Those of [`Client::children`] and [`Client::get`], except that a node may be missing.
+    /// The errors of [`Client::children`] and [`Client::get`], except that a missing znode is not
+    /// an error.
     pub async fn contenders(&self) -> Result<Vec<Contender>, Error> {
         let folder = self.settings.leases();
         let leases = names(&self.client, &folder).await?;
@@ -125,7 +129,7 @@ impl Semaphore {
         let held = leases.len();
         let mut contenders = Contender::read(&self.client, leases, held).await?;
         contenders.sort_by_key(|contender| contender.token);
-        // A program with Curator creates its lease before it may hold it.
+        // Curator creates its lease znode before it is allowed to hold the lease.
         for contender in contenders.iter_mut().skip(self.settings.size as usize) {
             contender.holds = false;
         }

@@ -1,8 +1,9 @@
-//! Tasks that the members of a group share: each belongs to one member at a time.
+//! Tasks that are distributed among the members of a group. Each task has one owner at a time.
 //!
-//! Every member knows who is there, and applies the same rule to that (`client_core::share`). What two
-//! members think at one moment may differ. So a task also has a node, which only one session can have:
-//! whoever is to do the task waits until the node is free.
+//! Every member watches the member list and applies the same assignment rule to it
+//! (`client_core::share`). Two members may briefly see different lists. Each task therefore also
+//! has an ephemeral znode that only one session can hold, and the assigned member waits until that
+//! znode is free.
 
 use crate::recipe::group::Members;
 use crate::recipe::guard::Turn;
@@ -36,13 +37,14 @@ use tokio::task::JoinSet;
 /// # async fn work(_: &str, _: i64) {}
 /// ```
 ///
-/// # What it promises
-/// - **A task belongs to one member at a time**, as a [`Lock`](crate::Lock) does: with a token, and a
-///   guard that is lost before another member can have the task.
-/// - **A task begins at its next owner only after the last one has dropped it**, or its session is over.
-/// - All members have a fair share, and few tasks move when one comes or goes.
+/// # Guarantees
+/// - **A task belongs to one member at a time**, like a [`Lock`](crate::Lock). It has a fencing
+///   token, and a guard that is reported as lost before another member can acquire the task.
+/// - **The next owner starts a task only after the previous owner has dropped it**, or that owner's
+///   session has ended.
+/// - Every member gets a fair share, and few tasks move when a member joins or leaves.
 ///
-/// All members must be given the same tasks: one that only some know may be done by nobody.
+/// All members must be given the same tasks. A task that only some members know may never run.
 #[derive(Clone, Debug)]
 pub struct Tasks {
     client: Client,
@@ -51,28 +53,29 @@ pub struct Tasks {
     acl: Vec<Acl>,
 }
 
-/// The tasks of one member. It leaves the group with this value. Then the work on all its tasks should
-/// stop.
+/// The tasks of one member. Dropping this value leaves the group, and the work on all its tasks
+/// should then stop.
 #[derive(Debug)]
 pub struct Share {
     tasks: mpsc::Receiver<Result<Task, Error>>,
-    /// Ends all of this when it is dropped.
+    /// The background tasks, which are aborted when this is dropped.
     _workers: JoinSet<()>,
 }
 
-/// A task that this member has. It is given back when this value is dropped.
+/// A task that this member owns. Dropping this value releases the task.
 #[derive(Debug)]
 pub struct Task {
     name: String,
     guard: Guard,
     wanted: watch::Receiver<BTreeSet<String>>,
-    /// Tells the share, when it is dropped, that the task was given back.
+    /// When dropped, notifies the share that the task was released.
     _done: oneshot::Sender<()>,
 }
 
 /// Tasks.
 impl Client {
-    /// Tasks that a group shares. The group and its tasks have their nodes below this path.
+    /// A set of tasks that a group shares. The znodes of the group and its tasks are under this
+    /// path.
     #[must_use]
     pub fn tasks<T: Into<String>>(&self, path: &str, names: impl IntoIterator<Item = T>) -> Tasks {
         let names = Arc::new(names.into_iter().map(Into::into).collect());
@@ -82,7 +85,7 @@ impl Client {
 }
 
 impl Tasks {
-    /// The access list of the nodes that are created.
+    /// Sets the ACL of the znodes that are created.
     #[must_use]
     pub fn acl(self, acl: Vec<Acl>) -> Tasks {
         Tasks { acl, ..self }
@@ -91,8 +94,8 @@ impl Tasks {
     /// Joins the group under a name, and takes a share of the tasks.
     ///
     /// # Errors
-    /// [`Error::InvalidArgument`] if no node can have the name of a task or of the member. Otherwise those
-    /// of [`Group::join`](crate::Group::join).
+    /// [`Error::InvalidArgument`] if the name of a task or of the member is not a valid znode name.
+    /// Otherwise the errors of [`Group::join`](crate::Group::join).
     pub async fn join(&self, name: &str) -> Result<Share, Error> {
         if self.names.iter().any(|name| name.is_empty() || name.contains('/')) {
             return Err(Error::InvalidArgument("a task's name must be that of a node"));
@@ -119,7 +122,7 @@ impl Tasks {
                     }
                 };
                 tasks_of.follow(&name, &member, &members, &wanted).await;
-                // Somebody has deleted the member's node, or this machine has slept.
+                // The member's znode was deleted, or this machine was suspended.
                 wanted.send_replace(BTreeSet::new());
                 drop(member);
                 joined = group.join(&name, "").await;
@@ -128,7 +131,7 @@ impl Tasks {
         Ok(Share { tasks, _workers: workers })
     }
 
-    /// Says which tasks this member should have, until it is one no more.
+    /// Publishes the tasks that are assigned to this member, until its membership is lost.
     async fn follow(
         &self,
         name: &str,
@@ -156,7 +159,7 @@ impl Tasks {
     }
 }
 
-/// Takes one task whenever this member should have it.
+/// Acquires one task whenever it is assigned to this member.
 async fn serve(
     tasks: Tasks,
     name: String,
@@ -173,7 +176,7 @@ async fn serve(
         let mut changed = wanted.clone();
         let taken = tokio::select! {
             taken = take(&tasks.client, presence) => taken,
-            // It is given up where it stands.
+            // The task was reassigned, so cancel the attempt.
             _ = changed.wait_for(|wanted| !wanted.contains(&name)) => continue,
         };
         let (done, is_done) = oneshot::channel();
@@ -184,7 +187,7 @@ async fn serve(
             _done: done,
         });
         match task {
-            // Somebody has deleted its node, or this machine has slept.
+            // The task's znode was deleted, or this machine was suspended.
             Err(Error::LockDeleted | Error::LockDoubtful) => continue,
             task => {
                 let is_last = task.is_err();
@@ -202,11 +205,11 @@ async fn take(client: &Client, presence: Presence) -> Result<Guard, Error> {
 }
 
 impl Share {
-    /// The next task that this member has. It comes again when it was dropped, if this member should still
-    /// have it.
+    /// The next task that this member has acquired. A dropped task is returned again if it is still
+    /// assigned to this member.
     ///
     /// # Errors
-    /// Why there will be no more: the session is over, or an access list forbids it.
+    /// The reason why no more tasks follow: the session has ended, or an ACL denies the operation.
     pub async fn next(&mut self) -> Result<Task, Error> {
         self.tasks.recv().await.unwrap_or(Err(Error::Closed))
     }
@@ -219,14 +222,15 @@ impl Task {
         &self.name
     }
 
-    /// The guard, with the token, and for writes that are done only while the task is this member's.
+    /// The task's guard. It provides the fencing token, and writes that apply only while this
+    /// member owns the task.
     #[must_use]
     pub fn guard(&self) -> &Guard {
         &self.guard
     }
 
-    /// Waits until the work on the task should stop: another member is to have it, or may have it by now.
-    /// [`Guard::is_held`] tells these apart.
+    /// Waits until the work on the task should stop, because the task was reassigned or another
+    /// member may already own it. [`Guard::is_held`] distinguishes the two cases.
     pub async fn ends(&self) {
         let mut wanted = self.wanted.clone();
         tokio::select! {
@@ -235,10 +239,11 @@ impl Task {
         }
     }
 
-    /// Gives the task back, and waits until that is done. Dropping it does the same without waiting.
+    /// Releases the task, and waits until the release is complete. Dropping the task releases it
+    /// without waiting.
     ///
     /// # Errors
-    /// Those of [`Guard::release`].
+    /// The errors of [`Guard::release`].
     pub async fn release(self) -> Result<(), Error> {
         self.guard.release().await
     }

@@ -5,7 +5,7 @@ use crate::{Acl, Bytes, Client, Error, if_there};
 use client_core::News;
 use std::sync::Arc;
 
-/// The data of a node, which many processes change without losing a change of another.
+/// The data of a znode, which many processes can update without lost updates.
 ///
 /// ```no_run
 /// # async fn run(client: quorate_client::Client) -> Result<(), quorate_client::Error> {
@@ -15,8 +15,8 @@ use std::sync::Arc;
 /// # }
 /// ```
 ///
-/// Each change is made once, also when the reply is lost. Keep the value and clone it: a change takes one
-/// round trip as long as nobody else makes one.
+/// Each update is applied exactly once, even if the reply is lost. Keep the `SharedValue` and clone
+/// it: an update then takes one round trip, unless another process has changed the value.
 #[derive(Clone, Debug)]
 pub struct SharedValue {
     pub(super) inner: Arc<Inner>,
@@ -29,7 +29,7 @@ pub(super) struct Inner {
 }
 
 impl Client {
-    /// The value of a node. The node and those above it are created when they are needed.
+    /// The shared value at this path. The znode and its parents are created on demand.
     #[must_use]
     pub fn value(&self, path: &str) -> SharedValue {
         let value = client_core::Value::new(path, Acl::open());
@@ -38,18 +38,18 @@ impl Client {
 }
 
 impl SharedValue {
-    /// The access list of the nodes that are created.
+    /// Sets the ACL of the znodes that are created.
     #[must_use]
     pub fn acl(self, acl: Vec<Acl>) -> SharedValue {
         let value = client_core::Value::new(&self.inner.value.path, acl);
         SharedValue { inner: Arc::new(Inner { client: self.inner.client.clone(), value }) }
     }
 
-    /// The present data; `None` if there is no node. All changes that were made before this call are in
-    /// it, also through a server that is behind.
+    /// The current data; `None` if the znode does not exist. It reflects all updates that completed
+    /// before this call, even through a lagging server.
     ///
     /// # Errors
-    /// Those of [`Client::get`], except that the node may be missing.
+    /// The errors of [`Client::get`], except that a missing znode is not an error.
     pub async fn get(&self) -> Result<Option<Bytes>, Error> {
         let Inner { client, value } = &*self.inner;
         let (sync, get) = (client.sync(&value.path), client.get(&value.path));
@@ -57,19 +57,20 @@ impl SharedValue {
         Ok(if_there(get.await)?.map(|(data, _)| data))
     }
 
-    /// Replaces the data, and returns what it was.
+    /// Replaces the data, and returns the previous data.
     ///
     /// # Errors
-    /// Those of [`SharedValue::update`].
+    /// The errors of [`SharedValue::update`].
     pub async fn set(&self, data: impl Into<Bytes>) -> Result<Option<Bytes>, Error> {
         let data = data.into();
         self.change(move |_| Ok(data.clone())).await.map(|(before, _)| before)
     }
 
-    /// Replaces the data if it is as expected, and says whether it was. `None` stands for no node.
+    /// Replaces the data if it equals `expected`, and returns whether it did. `None` means that the
+    /// znode does not exist.
     ///
     /// # Errors
-    /// Those of [`SharedValue::update`].
+    /// The errors of [`SharedValue::update`].
     pub async fn compare_and_set(
         &self,
         expected: Option<Bytes>,
@@ -87,12 +88,12 @@ impl SharedValue {
         }
     }
 
-    /// Makes the new data from the old data, and returns it. The function is called again when somebody
-    /// else was faster.
+    /// Computes the new data from the old data, stores it and returns it. The function is called
+    /// again after a conflict with another update.
     ///
     /// # Errors
-    /// The session is over, or the access lists forbid it. If the future is dropped, or the session ends
-    /// meanwhile, the change may be made or not.
+    /// The session has ended, or an ACL denies the operation. If the future is dropped, or the
+    /// session ends meanwhile, the update may or may not have been applied.
     pub async fn update(
         &self,
         mut make: impl FnMut(Option<&Bytes>) -> Bytes + Send + 'static,
@@ -115,7 +116,7 @@ impl SharedValue {
 impl Drop for Inner {
     fn drop(&mut self) {
         if !self.value.is_clean() {
-            // Without a session nothing is left.
+            // If the session has ended, there is nothing to clean up.
             let _ = Run::begin(self.client.handle(), self.value.clone().clean(), drop);
         }
     }

@@ -1,33 +1,33 @@
-//! Which agent is asked, and when.
+//! Agent failover: which agent gets the next request, and when.
 
 use base::{Rng, Time};
 use std::time::Duration;
 
-/// The agents in the order in which they are preferred.
+/// The agents, in order of preference.
 #[derive(Clone, Debug)]
 pub(super) struct Agents {
     count: usize,
-    /// The one that is asked, and since when.
+    /// The current agent, and since when it has been used.
     at: usize,
     since: Time,
-    /// How many questions in a row have failed.
+    /// The number of consecutive failed requests.
     failures: usize,
-    /// Nobody is asked before this.
+    /// No request is sent before this time.
     next: Time,
     rng: Rng,
 }
 
 impl Agents {
-    /// There must be at least one.
+    /// There must be at least one agent.
     pub(super) fn new(count: usize, rng: Rng) -> Agents {
         let (since, next) = (Time::ZERO, Time::ZERO);
         Agents { count, at: 0, since, failures: 0, next, rng }
     }
 
-    /// The agent to ask now.
+    /// The agent for the next request.
     ///
     /// # Errors
-    /// Until when to wait.
+    /// The time until which the caller must wait.
     pub(super) fn choose(&mut self, now: Time) -> Result<usize, Time> {
         if now < self.next {
             return Err(self.next);
@@ -42,21 +42,21 @@ impl Agents {
         self.failures = 0;
     }
 
-    /// The next one is asked at once, until all have failed. Then there is a pause, which is longer
-    /// each time.
+    /// Records a failed request. The next agent is tried immediately until all have failed, and
+    /// then after an exponential backoff.
     pub(super) fn failed(&mut self, now: Time) {
         self.failures += 1;
         self.turn(now);
         if self.failures.is_multiple_of(self.count) {
             let rounds = u32::try_from(self.failures / self.count).unwrap_or(u32::MAX);
             let pause = PAUSE.saturating_mul(1 << (rounds - 1).min(16)).min(PAUSE_MAX);
-            // Programs that have lost an agent together do not come back together.
+            // Jitter, so that clients that lost an agent together do not retry together.
             let part = u32::try_from(self.rng.between(50, 100)).unwrap_or(100);
             self.next = now + pause * part / 100;
         }
     }
 
-    /// Another one is asked next, if there is one. Returns whether there is.
+    /// Switches to the next agent. Returns whether there is more than one.
     pub(super) fn turn(&mut self, now: Time) -> bool {
         self.turn_to(now, (self.at + 1) % self.count);
         self.count > 1
@@ -66,16 +66,16 @@ impl Agents {
         (self.at, self.since) = (at, now);
     }
 
-    /// Whether all have failed since the last answer.
+    /// Whether all agents have failed since the last response.
     pub(super) fn are_silent(&self) -> bool {
         self.failures >= self.count
     }
 }
 
-/// The pause after all agents have failed for the first time.
+/// The backoff after all agents have failed for the first time.
 const PAUSE: Duration = Duration::from_millis(100);
 const PAUSE_MAX: Duration = Duration::from_secs(10);
-/// How long another agent than the first one is asked, before that has its next chance.
+/// How long a fallback agent is used before the preferred agent is tried again.
 const AWAY_MAX: Duration = Duration::from_secs(300);
 
 #[cfg(test)]

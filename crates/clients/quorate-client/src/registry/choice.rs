@@ -1,27 +1,28 @@
-//! Who takes the next call.
+//! Load balancing: which instance gets the next call.
 
 use base::{Time, mix};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
-/// By which rule instances are chosen. Both respect their weights.
+/// The policy by which instances are picked. Both policies respect the instances' weights.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Choice {
-    /// Each time the next one.
+    /// Each instance in turn.
     #[default]
     RoundRobin,
-    /// Any. Better if many programs make few calls each.
+    /// A random instance. Better if many programs make few calls each.
     Random,
 }
 
-/// Turns, spread over instances by their weights.
+/// Distributes turns over instances in proportion to their weights.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Shares {
-    /// Where the share of each one ends. The last one is the length of a round.
+    /// The cumulative weights. The last is the length of a round.
     ends: Vec<u64>,
-    /// How far the place moves with each turn. It has no divisor in common with the round, so that
-    /// each place comes once in a round; and it is long, so that large shares are spread.
+    /// How far the position advances with each turn. The step is coprime to the length of a round,
+    /// so that each position occurs once per round. It is large, so that the turns of a heavy
+    /// instance are spread out.
     step: u64,
 }
 
@@ -42,15 +43,15 @@ impl Shares {
         Shares { ends, step }
     }
 
-    /// Whose turn it is. `None` if there is nobody.
+    /// The instance that gets this turn. `None` if there are no instances.
     pub(super) fn at(&self, turn: u64) -> Option<usize> {
         let round = *self.ends.last()?;
         let place = u128::from(turn % round) * u128::from(self.step) % u128::from(round);
         Some(self.ends.partition_point(|end| u128::from(*end) <= place))
     }
 
-    /// Somebody who is free, or whom at least the caller takes. The turn of one that is not free is
-    /// spread over the others.
+    /// Picks a free instance or, failing that, any instance that the caller accepts. The turns of
+    /// an instance that is not free are spread over the others.
     pub(super) fn choose(
         &self,
         turn: u64,
@@ -70,21 +71,22 @@ fn divisor(a: u64, b: u64) -> u64 {
     if b == 0 { a } else { divisor(b, a % b) }
 }
 
-/// So many are drawn before all are looked at.
+/// The number of random draws before all instances are scanned.
 const TRIES: u64 = 8;
 
-/// What callers say of an instance. All lists share it.
+/// The call failures that callers have reported for an instance. All snapshots share this state.
 #[derive(Debug, Default)]
 pub(super) struct Calls {
-    /// When a call has failed last.
+    /// When a call last failed.
     failed: AtomicU64,
-    /// Until when the instance is avoided, in nanoseconds as all times here, and for how long.
+    /// Until when the instance is avoided, and for how long. All times here are in nanoseconds.
     until: AtomicU64,
     pause: AtomicU64,
 }
 
 impl Calls {
-    /// A call has failed. Others that were under way at the same time say nothing new.
+    /// Records a failed call. Failures of calls that were in flight at the same time do not extend
+    /// the backoff.
     pub(super) fn fail(&self, now: Time) {
         self.failed.store(now.0, Relaxed);
         let until = Time(self.until.load(Relaxed));
@@ -102,16 +104,17 @@ impl Calls {
         now.0 < self.until.load(Relaxed)
     }
 
-    /// Whether a call has failed since then.
+    /// Whether a call has failed after `since`.
     pub(super) fn has_failed_since(&self, since: Time) -> bool {
         self.failed.load(Relaxed) > since.0
     }
 }
 
-/// How long an instance is avoided after the first failure; twice as long after each further one.
+/// How long an instance is avoided after the first failure. The time doubles with each further
+/// failure.
 const AVOIDED_MIN: Duration = Duration::from_secs(1);
 const AVOIDED_MAX: Duration = Duration::from_secs(60);
-/// After so long without failures the next one counts as the first.
+/// After this long without failures, the backoff is reset.
 const FORGIVEN_AFTER: Duration = Duration::from_secs(60);
 
 #[cfg(test)]

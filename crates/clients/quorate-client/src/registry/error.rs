@@ -1,44 +1,44 @@
-//! Why the registry does not do something.
+//! The errors of the registry client.
 
-/// Why the registry does not answer, or does not take something.
+/// Why the registry cannot be reached, or rejects a request.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// A text is no address of an agent.
+    /// A string is not a valid agent address.
     #[error("{address:?} is no address of an agent: {why}")]
     Address {
-        /// The text.
+        /// The string.
         address: String,
         /// What is wrong with it.
         why: &'static str,
     },
-    /// A token has characters that none has.
+    /// The token contains invalid characters.
     #[error("the token has characters that none has")]
     Token,
-    /// A folder for what is known cannot be used.
+    /// The directory for saved instances cannot be used.
     #[error("{folder}: {why}")]
     Folder {
         /// Its path.
         folder: String,
-        /// What the system says.
+        /// The operating system's error message.
         why: String,
     },
-    /// An agent does not answer, or not as one does.
+    /// An agent does not respond, or its response is not valid.
     #[error("{agent}: {why}")]
     Silent {
         /// The agent's address.
         agent: String,
-        /// What has happened.
+        /// What went wrong.
         why: String,
     },
-    /// An agent has answered that it does not do this.
+    /// An agent has rejected the request.
     #[error("{agent} refuses it with status {status}: {text}")]
     Refused {
         /// The agent's address.
         agent: String,
-        /// Of HTTP.
+        /// The HTTP status code.
         status: u16,
-        /// What the agent says, cut to its beginning.
+        /// The start of the agent's error message.
         text: String,
     },
 }

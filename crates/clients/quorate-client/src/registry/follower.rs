@@ -1,8 +1,8 @@
-//! Follows one service: which question is next, and what its answer changes.
+//! Watches one service: decides which query to send next, and applies its response.
 //!
 //! ```text
-//! who works? -> all known ones are named -> who works, once that has changed?
-//!      ^     -> some are missing -> what has become of them? --'
+//! query healthy instances -> all known are listed -> blocking query for the next change
+//!       ^                 -> some are missing -> query all instances --'
 //! ```
 
 use super::agents::Agents;
@@ -11,53 +11,55 @@ use super::known::{Gap, Instances, Known};
 use base::{Rng, Time};
 use std::time::Duration;
 
-/// The machine that follows a service.
+/// The state machine that watches a service.
 #[derive(Debug)]
 pub(super) struct Follower {
     agents: Agents,
     known: Known,
-    /// The agent that was asked last, and the index of its answer.
+    /// The agent that was queried last, and the index of its response.
     agent: usize,
     index: u64,
-    /// What the last answer lacks.
+    /// Set if known instances were missing from the last response.
     gap: Option<Gap>,
-    /// An agent that knows all has answered, or one that knows some instances.
+    /// Whether an agent has returned a complete response, or a partial one with at least one
+    /// instance known.
     is_ready: bool,
-    /// The last answer was that of an agent that knows a part only.
+    /// Whether the last response came from an agent with only a partial view.
     is_partial: bool,
-    /// The next question must not come before this.
+    /// The earliest time for the next query.
     next: Time,
 }
 
 /// What to do next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Step {
-    /// Asks the agent with this number.
+    /// Send this query to the agent with this index.
     Ask(usize, Question),
-    /// Lets time pass until then.
+    /// Wait until this time.
     Wait(Time),
 }
 
-/// What an agent is asked.
+/// A query to an agent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Question {
-    /// Which instances work, once that is not what it was at this index.
+    /// A blocking query for the healthy instances, which returns once they have changed since this
+    /// index.
     Working { index: u64, wait: Duration },
-    /// Which ones there are, and how they are.
+    /// A query for all instances and their health.
     All,
 }
 
-/// What an agent has answered.
+/// An agent's response.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Answer {
     pub(super) index: u64,
-    /// The agent may know a part only.
+    /// Whether the agent may have only a partial view.
     pub(super) is_partial: bool,
     pub(super) instances: Vec<(Instance, Word)>,
 }
 
 impl Follower {
-    /// Follows a service through so many agents.
+    /// Watches a service through this many agents.
     pub(super) fn new(agents: usize, rng: Rng) -> Follower {
         Follower {
             agents: Agents::new(agents, rng),
@@ -71,7 +73,7 @@ impl Follower {
         }
     }
 
-    /// Takes what was known before a restart of the program.
+    /// Restores the instances that were saved before the program restarted.
     pub(super) fn remember(&mut self, now: Time, instances: Vec<Instance>) {
         self.known.remember(now, instances);
     }
@@ -99,14 +101,14 @@ impl Follower {
         Step::Ask(agent, question)
     }
 
-    /// The agent has answered the last question.
+    /// Applies the response to the last query.
     pub(super) fn answered(&mut self, now: Time, answer: Answer) {
         self.agents.answered();
         let Answer { index, is_partial, instances } = answer;
         self.is_partial = is_partial;
         match self.gap.take() {
             None => {
-                // An index that goes back is that of a registry that has begun anew.
+                // An index that goes backward means that the registry was reset.
                 self.index = if index < self.index { 0 } else { index };
                 let instances = instances.into_iter().map(|(instance, _)| instance).collect();
                 self.gap = self.known.name(instances);
@@ -121,7 +123,7 @@ impl Follower {
                 if self.known.judge(now, &gap, &listed, is_partial, has_changed)
                     && self.agents.turn(now)
                 {
-                    // Another agent may know them.
+                    // Another agent may know the missing instances.
                     return;
                 }
             }
@@ -130,19 +132,19 @@ impl Follower {
         self.next = now + PACE;
     }
 
-    /// The agent has not answered the last question.
+    /// Records that the last query has failed.
     pub(super) fn failed(&mut self, now: Time) {
-        // Whoever answers next is asked for all that it has.
+        // The next query asks for the full list, without blocking.
         (self.gap, self.index) = (None, 0);
         self.agents.failed(now);
     }
 
-    /// Whether there is something that callers can rely on.
+    /// Whether callers can rely on the list.
     pub(super) fn is_ready(&self) -> bool {
         self.is_ready
     }
 
-    /// Whether no agent has answered lately.
+    /// Whether all agents have failed since the last response.
     pub(super) fn is_alone(&self) -> bool {
         self.agents.are_silent()
     }
@@ -152,14 +154,14 @@ impl Follower {
     }
 }
 
-/// How long an agent may wait for a change until it answers.
+/// The wait time of a blocking query.
 const WAIT: Duration = Duration::from_secs(60);
-/// The same while instances are doubted: a call to one of them may have failed.
+/// The wait time while instances are doubted, because a call to one of them may have failed.
 const WAIT_DOUBTFUL: Duration = Duration::from_secs(10);
-/// The same while the agent knows a part only: that it knows all is no change for which it would
-/// answer.
+/// The wait time while the agent has a partial view. Completing its view does not end a blocking
+/// query.
 const WAIT_PARTIAL: Duration = Duration::from_secs(1);
-/// Between two questions at least, however often a service changes.
+/// The minimum interval between two queries, however often the service changes.
 const PACE: Duration = Duration::from_millis(50);
 
 #[cfg(test)]

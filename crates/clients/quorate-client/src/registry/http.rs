@@ -1,5 +1,5 @@
-//! One question to an agent, over a connection of its own: most questions wait for a minute, so
-//! connecting costs nothing beside them.
+//! HTTP requests to an agent, each on its own connection. Most requests block for a minute, so the
+//! cost of connecting is negligible.
 
 use crate::registry::{Error, Settings};
 use http_body_util::{BodyExt, Limited};
@@ -11,7 +11,7 @@ use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-/// What an agent has answered with status 200.
+/// An agent's response with status 200.
 #[derive(Debug)]
 pub(super) struct Answer {
     pub(super) headers: HeaderMap,
@@ -19,13 +19,13 @@ pub(super) struct Answer {
 }
 
 impl Answer {
-    /// A header as text; empty if it is not there.
+    /// A header as a string; empty if it is absent.
     pub(super) fn header(&self, name: &str) -> &str {
         self.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default()
     }
 }
 
-/// Sends a request to the agent with this number. `wait` is how long it may think.
+/// Sends a request to the agent with this index. `wait` is how long the agent may block.
 ///
 /// # Errors
 /// [`Error::Silent`], [`Error::Refused`].
@@ -86,16 +86,16 @@ async fn exchange(
         response = &mut conversation => return response,
         _ = connection => {}
     }
-    // What the connection has read before it ended is still to be taken.
+    // The data that the connection read before it closed must still be consumed.
     conversation.await
 }
 
-/// The text of an error with its cause: hyper's own is short.
+/// An error's message together with its cause, because hyper's own message is terse.
 fn explain(error: &(dyn std::error::Error + 'static)) -> String {
     error.source().map_or_else(|| error.to_string(), |cause| format!("{error}: {cause}"))
 }
 
-/// A name as part of a path or a query.
+/// Percent-encodes a name for use in a path or query.
 pub(super) fn encode(text: &str) -> String {
     let mut encoded = String::new();
     for byte in text.bytes() {
@@ -108,12 +108,12 @@ pub(super) fn encode(text: &str) -> String {
     encoded
 }
 
-/// Agents are near: one that does not take a connection in this time is gone.
+/// Agents are nearby, so one that does not accept a connection within this time is considered down.
 const CONNECT_MAX: Duration = Duration::from_secs(2);
-/// How long an answer may take, beside the time that the agent is to wait. Agents add up to a
-/// sixteenth to that.
+/// How long a response may take beyond the wait time of a blocking query. Agents add up to a
+/// sixteenth of the wait time as jitter.
 const ANSWER_MAX: Duration = Duration::from_secs(15);
-/// The longest answer, in bytes: tens of thousands of instances.
+/// The maximum response size, in bytes: enough for tens of thousands of instances.
 const BODY_MAX: usize = 64 << 20;
-/// How much of a refusal is kept.
+/// How many bytes of an error response are kept.
 const TEXT_MAX: usize = 512;

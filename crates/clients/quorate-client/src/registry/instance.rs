@@ -1,4 +1,4 @@
-//! Instances of services, and how an agent's JSON names them.
+//! Service instances, and their representation in an agent's JSON.
 
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -8,26 +8,26 @@ use std::collections::BTreeMap;
 #[serde(default)]
 #[non_exhaustive]
 pub struct Instance {
-    /// The service.
+    /// The name of the service.
     pub service: String,
     /// The host that it is registered on.
     pub node: String,
-    /// Its name on that host.
+    /// Its id on that host.
     pub id: String,
-    /// Where it is called: an IP address or a host name.
+    /// Its IP address or host name.
     pub address: String,
-    /// 0 if it has none.
+    /// Its port; 0 if it has none.
     pub port: u16,
-    /// Words by which callers choose among instances.
+    /// Tags, by which callers can filter instances.
     pub tags: Vec<String>,
-    /// What its provider says of it.
+    /// The instance's metadata.
     pub meta: BTreeMap<String, String>,
-    /// What the operator of its host says of that.
+    /// The metadata of its host.
     pub node_meta: BTreeMap<String, String>,
-    /// Its share of the calls, beside others of its service.
+    /// Its share of the calls, relative to the other instances of the service.
     pub weight: u32,
-    /// The registry does not name it any more, and that is no proof that it is gone. It is still
-    /// chosen.
+    /// Whether the registry no longer lists the instance, without proof that it is down. A doubted
+    /// instance is still picked.
     #[serde(skip)]
     pub is_doubted: bool,
 }
@@ -43,36 +43,36 @@ impl Instance {
         }
     }
 
-    /// Whether it has a tag.
+    /// Whether the instance has this tag.
     #[must_use]
     pub fn has_tag(&self, tag: &str) -> bool {
         self.tags.iter().any(|other| other == tag)
     }
 
-    /// What tells it from all others of its service.
+    /// The key that identifies the instance within its service.
     pub(super) fn place(&self) -> Place {
         (self.node.clone(), self.id.clone())
     }
 }
 
-/// A host and an id there.
+/// A host, and an instance id on that host.
 pub(super) type Place = (String, String);
 
-/// What an agent says of the health of an instance.
+/// The health of an instance, as an agent reports it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Word {
     /// All checks pass.
     Works,
-    /// A check of it, or of its host, says that it does not work.
+    /// A check of the instance or its host is not passing.
     Fails,
-    /// Only the host's agent does not answer. The instance may work all the same.
+    /// Only the host's agent is unreachable. The instance may still be healthy.
     Silence,
 }
 
-/// The instances in an agent's answer.
+/// Parses the instances in an agent's response.
 ///
 /// # Errors
-/// What is wrong with the JSON, and where.
+/// A description of the JSON error and its position.
 pub(super) fn read(json: &[u8]) -> Result<Vec<(Instance, Word)>, String> {
     let entries: Vec<Entry> = serde_json::from_slice(json).map_err(|error| error.to_string())?;
     Ok(entries.into_iter().map(Entry::instance).collect())
@@ -86,7 +86,7 @@ struct Entry {
     checks: Option<Vec<Check>>,
 }
 
-/// Programs in Go write `null` for what is empty.
+/// Go programs write `null` for empty collections.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 struct Node {
@@ -152,7 +152,7 @@ impl Entry {
     }
 }
 
-/// The id of the check that says whether a host's agent answers.
+/// The id of the check that reports whether a host's agent is reachable.
 const MEMBER_CHECK: &str = "serfHealth";
 /// Consul's limit.
 const WEIGHT_MAX: i64 = 65_535;
@@ -161,7 +161,7 @@ const WEIGHT_MAX: i64 = 65_535;
 mod tests {
     use super::{Word, read};
 
-    /// As Consul's servers answer: with fields that nobody needs here, and with `null`.
+    /// An entry as Consul's servers send it, with unused fields and `null` values.
     fn entry(checks: &str) -> String {
         format!(
             r#"[{{"Node": {{"ID": "40e4", "Node": "web-1", "Address": "10.0.0.7", "Datacenter": "dc1",

@@ -1,13 +1,16 @@
-//! What is known of a service, and what an answer of the registry changes.
+//! The known instances of a service, and how a registry response updates them.
 //!
-//! The registry must never cut connections that work. So what an answer names is taken as it is, and
-//! what it does not name any more goes only if there is a reason:
-//! - a check says that the instance does not work, or the registry leaves it out on purpose;
-//! - or the instance is gone, and the answer still names at least half as many as were known.
+//! A registry failure must never remove working instances. Instances that a response lists are
+//! therefore accepted as they are, but an instance that it no longer lists is removed only for one
+//! of these reasons:
+//! - A health check of the instance fails, or the registry omits the instance on purpose.
+//! - The instance has disappeared, and the response still lists at least half as many instances as
+//!   were known.
 //!
-//! All others are doubted, and stay: the registry may have lost its memory, or its hosts. They go
-//! when answers have not named them for [`DOUBT_MAX`], or when a call to one has failed meanwhile. An
-//! answer of an agent that knows a part only proves nothing, and this time does not run.
+//! All other missing instances are kept and marked as doubted, because the registry may have lost
+//! its state or its hosts. A doubted instance is removed once responses have not listed it for
+//! [`DOUBT_MAX`], or a call to it has failed meanwhile. A response from an agent with a partial
+//! view proves nothing, and does not start this timer.
 
 use super::choice::{Calls, Shares};
 use super::instance::{Instance, Place, Word};
@@ -17,7 +20,7 @@ use std::ops::Deref;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The instances of a service at one moment, by host and id.
+/// A snapshot of a service's instances, sorted by host and id.
 #[derive(Clone, Debug, Default)]
 pub struct Instances {
     all: Vec<Arc<Instance>>,
@@ -34,7 +37,7 @@ impl Deref for Instances {
 }
 
 impl Instances {
-    /// The one for this turn, among those that the caller takes.
+    /// Picks the instance for this turn, among those that the caller accepts.
     pub(super) fn choose(
         &self,
         now: Time,
@@ -46,7 +49,7 @@ impl Instances {
         self.shares.choose(turn, is_free, is_taken).map(|at| &self.all[at])
     }
 
-    /// What callers say of an instance.
+    /// The call failures that were reported for an instance.
     pub(super) fn calls(&self, instance: &Instance) -> Option<&Calls> {
         let place =
             |other: &Arc<Instance>| (&other.node, &other.id).cmp(&(&instance.node, &instance.id));
@@ -55,7 +58,7 @@ impl Instances {
     }
 }
 
-/// All instances that are known.
+/// All known instances.
 #[derive(Debug, Default)]
 pub(super) struct Known(BTreeMap<Place, Entry>);
 
@@ -66,31 +69,32 @@ struct Entry {
     doubt: Option<Doubt>,
 }
 
-/// The registry does not name an instance.
+/// Records that the registry does not list an instance.
 #[derive(Clone, Copy, Debug)]
 struct Doubt {
     since: Time,
-    /// Nobody has said so yet who knows all.
+    /// Whether no agent with a complete view has confirmed the absence yet.
     is_vague: bool,
 }
 
-/// An answer that does not name all that are known.
+/// A response that does not list all known instances.
 #[derive(Clone, Debug)]
 pub(super) struct Gap {
     named: BTreeSet<Place>,
-    /// How many were known before.
+    /// How many instances were known before.
     before: usize,
 }
 
 impl Known {
-    /// Takes what was known before a restart of the program.
+    /// Restores the instances that were saved before the program restarted.
     pub(super) fn remember(&mut self, now: Time, instances: Vec<Instance>) {
         for instance in instances {
             self.place(instance, Some(Doubt { since: now, is_vague: true }));
         }
     }
 
-    /// Takes the instances that work. The result says whether others are missing.
+    /// Stores the healthy instances of a response. Returns a `Gap` if known instances are missing
+    /// from it.
     pub(super) fn name(&mut self, instances: Vec<Instance>) -> Option<Gap> {
         let before = self.0.len();
         let named: BTreeSet<Place> = instances.iter().map(Instance::place).collect();
@@ -117,8 +121,8 @@ impl Known {
         self.0.insert(place, entry);
     }
 
-    /// Judges those that were missing, by all that the registry has. Returns whether there are new
-    /// doubts.
+    /// Removes or doubts each missing instance, based on the registry's full list. Returns whether
+    /// there are new doubts.
     pub(super) fn judge(
         &mut self,
         now: Time,
@@ -135,7 +139,7 @@ impl Known {
                 return true;
             }
             match (listed.get(place), entry.doubt) {
-                // It works again since the last answer, which the next one will say.
+                // It has recovered since the last response, and the next one will list it.
                 (Some(Word::Works), _) if has_changed => return true,
                 (Some(Word::Works | Word::Fails), _) => return false,
                 (Some(Word::Silence) | None, Some(Doubt { since, is_vague: false })) => {
@@ -160,12 +164,12 @@ impl Known {
         self.0.is_empty()
     }
 
-    /// Whether some are doubted.
+    /// Whether any instance is doubted.
     pub(super) fn has_doubts(&self) -> bool {
         self.0.values().any(|entry| entry.doubt.is_some())
     }
 
-    /// All of them, for callers.
+    /// A snapshot of all instances, for callers.
     pub(super) fn list(&self) -> Instances {
         let weights = self.0.values().map(|entry| entry.instance.weight.max(1));
         Instances {
@@ -176,6 +180,6 @@ impl Known {
     }
 }
 
-/// How long a registry must go on not to name an instance until it goes. Consul's agents register
-/// all that they have again within four minutes, if there are up to 512 of them.
+/// How long the registry must omit a doubted instance before it is removed. In clusters of up to
+/// 512 agents, Consul's anti-entropy re-registers all instances within four minutes.
 pub(super) const DOUBT_MAX: Duration = Duration::from_secs(300);

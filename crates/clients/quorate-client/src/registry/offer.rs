@@ -1,4 +1,4 @@
-//! What a program offers, and how agents are told of it.
+//! A service instance that a program offers, and its registration request.
 
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -39,20 +39,20 @@ impl Offer {
         }
     }
 
-    /// Its name, which must be unique at the agent. Default: the names of the service, its address if
-    /// it has one of its own, and its port, with hyphens.
+    /// Sets the instance id, which must be unique on the agent. Default: the service name, the
+    /// address if one is set, and the port, joined by hyphens.
     #[must_use]
     pub fn id(self, id: &str) -> Offer {
         Offer { id: Some(id.to_owned()), ..self }
     }
 
-    /// Where it is called, if that is not the address of the agent's host.
+    /// Sets the address, if it differs from that of the agent's host.
     #[must_use]
     pub fn at(self, address: &str) -> Offer {
         Offer { address: address.to_owned(), ..self }
     }
 
-    /// Adds a word by which callers choose among instances.
+    /// Adds a tag, by which callers can filter instances.
     #[must_use]
     pub fn tag(mut self, tag: &str) -> Offer {
         self.tags.push(tag.to_owned());
@@ -66,20 +66,20 @@ impl Offer {
         self
     }
 
-    /// Its share of the calls, beside others of its service. Default: 1.
+    /// Sets its share of the calls, relative to the other instances of the service. Default: 1.
     #[must_use]
     pub fn weight(self, weight: u16) -> Offer {
         Offer { weight: weight.max(1), ..self }
     }
 
-    /// How long callers are still told of it when this program has died. Default: 15 s; at least 1 s.
-    /// The program reports three times as often.
+    /// Sets the TTL: how long callers still discover the instance after this program has died.
+    /// Default: 15 s; minimum: 1 s. The program sends three heartbeats per TTL.
     #[must_use]
     pub fn ttl(self, ttl: Duration) -> Offer {
         Offer { ttl: ttl.max(TTL_MIN), ..self }
     }
 
-    /// The id that it has or gets.
+    /// The explicit id, or the default id.
     pub(super) fn own_id(&self) -> String {
         let Offer { name, address, port, .. } = self;
         match &self.id {
@@ -89,7 +89,7 @@ impl Offer {
         }
     }
 
-    /// The id of the check to which this program reports.
+    /// The id of the TTL check that this program updates.
     pub(super) fn check_id(&self) -> String {
         format!("service:{}", self.own_id())
     }

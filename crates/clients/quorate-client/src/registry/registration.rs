@@ -1,4 +1,4 @@
-//! The handle of an instance that is registered, and the task behind it.
+//! The handle of a registered instance, and its background task.
 
 use super::http::{self, encode};
 use super::offer::Offer;
@@ -10,18 +10,18 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{oneshot, watch};
 
-/// An instance that is registered for as long as this lives.
+/// An instance that stays registered for as long as this value lives.
 ///
-/// When it is dropped, the agent is told in the background. [`Registration::deregister`] waits for
-/// that, as a program should before it ends.
+/// Dropping it deregisters the instance in the background. [`Registration::deregister`] waits for
+/// the deregistration, which a program should do before it exits.
 #[derive(Debug)]
 pub struct Registration {
-    /// Sent to, or dropped, when the instance is to go.
+    /// Sending on this channel, or dropping it, deregisters the instance.
     leaves: oneshot::Sender<oneshot::Sender<Result<(), Error>>>,
     state: watch::Receiver<State>,
 }
 
-/// What the registry has made of it last.
+/// The latest result of the registration.
 #[derive(Clone, Debug, Default)]
 enum State {
     #[default]
@@ -43,29 +43,30 @@ impl Registration {
             };
             let left = leave(&settings, &offer, &tenure).await;
             if let Ok(caller) = caller {
-                // It may have stopped waiting.
+                // The caller may have stopped waiting.
                 let _ = caller.send(left);
             }
         });
         Registration { leaves, state }
     }
 
-    /// Waits until an agent has taken the instance.
+    /// Waits until an agent has accepted the instance.
     ///
     /// # Errors
-    /// All agents were asked, and none has taken it. That is no end: they are asked again until this
-    /// value is dropped.
+    /// All agents were tried, and none accepted the instance. The error is not final: the task
+    /// keeps retrying until this value is dropped.
     pub async fn ready(&self) -> Result<(), Error> {
         let mut state = self.state.clone();
         let settled = state.wait_for(|state| !matches!(state, State::Pending)).await;
         match settled.as_deref() {
             Ok(State::Failed(error)) => Err(error.clone()),
-            // Without the task the runtime is ending.
+            // If the task has ended, the runtime is shutting down.
             Ok(State::Registered | State::Pending) | Err(_) => Ok(()),
         }
     }
 
-    /// Why no agent has the instance at present; `None` if one does, or none has answered yet.
+    /// Why the instance is currently not registered with any agent; `None` if it is registered, or
+    /// the first attempts are still in progress.
     #[must_use]
     pub fn trouble(&self) -> Option<Error> {
         match &*self.state.borrow() {
@@ -74,26 +75,27 @@ impl Registration {
         }
     }
 
-    /// Takes the instance out of the registry, and waits until that is done.
+    /// Deregisters the instance, and waits until that is complete.
     ///
     /// # Errors
-    /// The agent that has it does not answer. Then callers are told of it until its TTL is over.
+    /// The instance's agent does not respond. Callers then still discover the instance until its
+    /// TTL expires.
     pub async fn deregister(self) -> Result<(), Error> {
         let (sender, left) = oneshot::channel();
-        // Without the task the runtime is ending.
+        // If the task has ended, the runtime is shutting down.
         let _ = self.leaves.send(sender);
         left.await.unwrap_or(Ok(()))
     }
 }
 
-/// Keeps the instance registered, for ever.
+/// Keeps the instance registered. Never returns.
 async fn keep(
     settings: &Settings,
     offer: &Offer,
     tenure: &mut Tenure,
     state: &watch::Sender<State>,
 ) {
-    // What an agent has against the instance says more than the silence of another one.
+    // One agent's rejection is more informative than another agent's lack of response.
     let mut refusal = None;
     loop {
         let step = tenure.step(clock::now());
@@ -135,11 +137,11 @@ async fn keep(
 }
 
 async fn leave(settings: &Settings, offer: &Offer, tenure: &Tenure) -> Result<(), Error> {
-    // A registration may have been on its way: then it is at the agent that was asked first.
+    // A registration may have been in flight. Assume that it went to the first agent.
     let agent = tenure.holder().unwrap_or(0);
     let target = format!("/v1/agent/service/deregister/{}", encode(&offer.own_id()));
     match http::ask(settings, agent, "PUT", &target, String::new(), Duration::ZERO).await {
-        // The agent does not know it.
+        // The agent does not know the instance.
         Ok(_) | Err(Error::Refused { status: 404, .. }) => Ok(()),
         Err(error) => Err(error),
     }

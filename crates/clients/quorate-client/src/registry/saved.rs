@@ -1,7 +1,7 @@
-//! What a program knew before it was started again: a file for each service.
+//! The instances that a program saves across restarts, in one file per service.
 //!
-//! They only bridge the time until the registry answers. So a file that cannot be read, or is too
-//! old, is as none.
+//! The files only bridge the time until the registry responds. A file that is unreadable or too old
+//! is therefore ignored.
 
 use super::http::encode;
 use super::instance::Instance;
@@ -10,7 +10,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-/// The instances of a service, and when a registry has confirmed them last.
+/// The instances of a service, and when the registry last confirmed them.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct Saved {
     confirmed_ms: u64,
@@ -27,7 +27,7 @@ impl Saved {
         UNIX_EPOCH + Duration::from_millis(self.confirmed_ms)
     }
 
-    /// Reads what was saved for a service, if it can still be of use.
+    /// Reads the saved instances of a service, unless they are too old.
     pub(super) fn read(folder: &Path, service: &str, now: SystemTime) -> Option<Saved> {
         let bytes = std::fs::read(path(folder, service)).ok()?;
         let saved: Saved = serde_json::from_slice(&bytes).ok()?;
@@ -35,7 +35,7 @@ impl Saved {
         (age < AGE_MAX).then_some(saved)
     }
 
-    /// Replaces the file as a whole: a crash leaves the old one or the new one.
+    /// Replaces the file atomically: a crash leaves either the old or the new file.
     pub(super) fn write(&self, folder: &Path, service: &str) -> io::Result<()> {
         std::fs::create_dir_all(folder)?;
         let path = path(folder, service);
@@ -49,7 +49,7 @@ fn path(folder: &Path, service: &str) -> PathBuf {
     folder.join(format!("{}.json", encode(service)))
 }
 
-/// Addresses that are older belong to others by now.
+/// Older addresses may have been reassigned.
 const AGE_MAX: Duration = Duration::from_secs(24 * 3600);
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! The handle of a service that is followed, and the task behind it.
+//! The handle of a watched service, and its background task.
 
 use super::choice::Choice;
 use super::follower::{Answer, Follower, Question, Step};
@@ -15,18 +15,18 @@ use std::time::{Duration, SystemTime};
 use tokio::sync::watch;
 use tokio::task::AbortHandle;
 
-/// The instances of a service that work, as a copy that follows the registry. Clones are cheap and
-/// share it; it ends when the last one is gone.
+/// A cache of a service's healthy instances that follows the registry. Clones are cheap and share
+/// the cache, which stops when the last clone is dropped.
 ///
-/// The copy stays as it is while no agent answers. What an answer may take away is said at
-/// [`Registry`](super::Registry).
+/// The cache keeps its contents while no agent responds. [`Registry`](super::Registry) describes
+/// when a response removes an instance.
 #[derive(Clone, Debug)]
 pub struct Service {
     following: Arc<Following>,
     list: watch::Receiver<Arc<Instances>>,
 }
 
-/// A service that is followed.
+/// A watched service.
 #[derive(Debug)]
 pub(super) struct Following {
     shared: Arc<Shared>,
@@ -48,19 +48,19 @@ struct Shared {
     turn: AtomicU64,
 }
 
-/// How things are between this program and the registry.
+/// The state of this program's connection to the registry.
 #[derive(Clone, Debug, Default)]
 struct State {
-    /// There is a list that callers can use.
+    /// Whether there is a list that callers can use.
     is_ready: bool,
-    /// When an agent that knows all has answered last.
+    /// When an agent with a complete view last responded.
     confirmed: Option<SystemTime>,
-    /// Why no agent answers.
+    /// Why no agent responds.
     trouble: Option<Error>,
 }
 
 impl Following {
-    /// Begins to follow a service, in the runtime of the caller.
+    /// Starts to watch a service, on the caller's runtime.
     pub(super) fn start(settings: Arc<Settings>, name: &str, seed: u64) -> Following {
         let shared = Arc::new(Shared {
             settings,
@@ -81,18 +81,18 @@ impl Service {
         Service { following, list }
     }
 
-    /// The instances at this moment. Waits for nobody.
+    /// A snapshot of the instances. Never waits.
     #[must_use]
     pub fn instances(&self) -> Arc<Instances> {
         Arc::clone(&self.list.borrow())
     }
 
-    /// Waits until there is an instance to call, or it is certain that there is none. What was saved
-    /// before a restart will do.
+    /// Waits until there is an instance to call, or it is certain that there is none. Instances
+    /// that were saved before a restart count.
     ///
     /// # Errors
-    /// All agents were asked, and none has answered. The service is followed all the same: it is
-    /// ready as soon as one does.
+    /// All agents were tried, and none responded. The service is still watched, and becomes ready
+    /// as soon as an agent responds.
     pub async fn ready(&self) -> Result<Arc<Instances>, Error> {
         let mut state = self.following.shared.state.subscribe();
         let settled = state.wait_for(|state| state.is_ready || state.trouble.is_some()).await;
@@ -101,23 +101,23 @@ impl Service {
         trouble.map_or_else(|| Ok(self.instances()), Err)
     }
 
-    /// Waits until the instances are not those that this handle has returned here before, or those at
-    /// its beginning.
+    /// Waits until the instances have changed since this method last returned on this handle or, on
+    /// the first call, since the handle was created.
     pub async fn changed(&mut self) -> Arc<Instances> {
         // The sender lives as long as this handle.
         let _ = self.list.changed().await;
         Arc::clone(&self.list.borrow_and_update())
     }
 
-    /// For how long the registry has not confirmed the instances: up to about a minute while all is
-    /// well. `None` if it never has.
+    /// The time since the registry last confirmed the instances: up to about a minute in normal
+    /// operation. `None` if it never has.
     #[must_use]
     pub fn age(&self) -> Option<Duration> {
         let confirmed = self.following.shared.state.borrow().confirmed?;
         Some(SystemTime::now().duration_since(confirmed).unwrap_or_default())
     }
 
-    /// Why no agent answers at present; `None` if one does.
+    /// Why no agent currently responds; `None` if one does.
     #[must_use]
     pub fn trouble(&self) -> Option<Error> {
         self.following.shared.state.borrow().trouble.clone()
@@ -129,7 +129,7 @@ impl Service {
         self.pick_if(|_| true)
     }
 
-    /// The same among those for which this holds.
+    /// Like [`Service::pick`], but only among the instances for which `fits` returns true.
     pub fn pick_if(&self, fits: impl Fn(&Instance) -> bool) -> Option<Arc<Instance>> {
         let shared = &self.following.shared;
         let turn = shared.turn.fetch_add(1, Ordering::Relaxed);
@@ -137,12 +137,13 @@ impl Service {
             Choice::RoundRobin => turn,
             Choice::Random => mix(turn),
         };
-        // `fits` may look at the list as well, so that must not be locked here.
+        // `fits` may read the list too, so the list must not be locked here.
         self.instances().choose(clock::now(), turn, fits).cloned()
     }
 
-    /// Says that an instance could not be called. It is avoided for a second, and longer each time,
-    /// up to a minute. If all are avoided, none is.
+    /// Reports that a call to an instance has failed. The instance is avoided for one second, and
+    /// longer after each further failure, up to a minute. If all instances are avoided, all remain
+    /// eligible.
     pub fn failed(&self, instance: &Instance) {
         if let Some(calls) = self.list.borrow().calls(instance) {
             calls.fail(clock::now());
@@ -205,7 +206,7 @@ impl Shared {
         });
     }
 
-    /// Shows callers the list, if it is another one.
+    /// Publishes the list to callers, if it has changed.
     fn show(&self, follower: &Follower) {
         let new = follower.list();
         self.list.send_if_modified(|list| {
@@ -228,12 +229,12 @@ impl Shared {
         self.state.send_modify(|state| (state.is_ready, state.confirmed) = (true, confirmed));
     }
 
-    /// Saves a list that has changed, and now and then that it still holds.
+    /// Saves the list if it has changed, and otherwise periodically, to refresh its timestamp.
     async fn save(&self, last: &mut Option<(Arc<Instances>, SystemTime)>) {
         let Some(folder) = self.settings.folder.clone() else { return };
         let list = Arc::clone(&self.list.borrow());
         let confirmed = self.state.borrow().confirmed;
-        // What an agent knows that has just started is better than nothing, if it is something.
+        // A non-empty partial list from an agent that has just started is better than nothing.
         let Some(confirmed) = confirmed.or_else(|| (!list.is_empty()).then(SystemTime::now)) else {
             return;
         };
@@ -252,5 +253,5 @@ impl Shared {
     }
 }
 
-/// How often a list is saved that has not changed.
+/// How often an unchanged list is saved.
 const SAVE_EVERY: Duration = Duration::from_secs(600);

@@ -1,7 +1,7 @@
-//! Keeps an instance registered: where it is registered next, and when to report.
+//! Keeps an instance registered: decides which agent to register with, and when to send heartbeats.
 //!
 //! ```text
-//! register ---> report, again and again
+//! register ---> heartbeat, periodically
 //!    ^  the agent has forgotten it |
 //!    '-- or is silent for a TTL ---'
 //! ```
@@ -10,33 +10,33 @@ use super::agents::Agents;
 use base::{Rng, Time};
 use std::time::Duration;
 
-/// The machine that keeps an instance registered.
+/// The state machine that keeps an instance registered.
 #[derive(Debug)]
 pub(super) struct Tenure {
     agents: Agents,
     ttl: Duration,
-    /// The agent that has the instance, and when it has answered last.
+    /// The agent with which the instance is registered, and when it last responded.
     holder: Option<(usize, Time)>,
-    /// Nothing is to be done before this.
+    /// The earliest time for the next step.
     next: Time,
 }
 
 /// What to do next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Step {
-    /// Registers the instance at the agent with this number.
+    /// Register the instance with the agent at this index.
     Register(usize),
-    /// Tells that agent that the program runs.
+    /// Send a heartbeat to the agent at this index.
     Report(usize),
-    /// Lets time pass until then.
+    /// Wait until this time.
     Wait(Time),
 }
 
-/// What has come of it.
+/// The outcome of a step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Outcome {
     Done,
-    /// The agent has answered that it does not do it.
+    /// The agent has rejected the request.
     Refused,
     Silent,
 }
@@ -56,12 +56,12 @@ impl Tenure {
         }
     }
 
-    /// Takes what has come of the last step.
+    /// Applies the outcome of the last step.
     pub(super) fn take(&mut self, now: Time, step: Step, outcome: Outcome) {
         match (step, outcome) {
             (Step::Register(agent), Outcome::Done) => {
                 self.agents.answered();
-                // Its check may still say what it said before. The first report changes that.
+                // The check may still have its old status, which the first heartbeat updates.
                 (self.holder, self.next) = (Some((agent, now)), now);
             }
             (Step::Register(_), Outcome::Refused | Outcome::Silent) => self.agents.failed(now),
@@ -69,7 +69,7 @@ impl Tenure {
                 (self.holder, self.next) = (Some((agent, now)), now + self.ttl / 3);
             }
             (Step::Report(_), Outcome::Refused) => {
-                // It does not know the check any more. If it forgets it each time, this is the pace.
+                // The agent has forgotten the check. The delay limits retries if it always does.
                 (self.holder, self.next) = (None, now + self.ttl / 30);
             }
             (Step::Report(_), Outcome::Silent) => {
@@ -83,12 +83,12 @@ impl Tenure {
         }
     }
 
-    /// The agent that has the instance.
+    /// The agent with which the instance is registered.
     pub(super) fn holder(&self) -> Option<usize> {
         self.holder.map(|(agent, _)| agent)
     }
 
-    /// Whether no agent takes it.
+    /// Whether no agent accepts the instance.
     pub(super) fn is_alone(&self) -> bool {
         self.agents.are_silent()
     }
@@ -102,8 +102,8 @@ mod tests {
 
     const TTL: Duration = Duration::from_secs(15);
 
-    /// Lets a program run for some time, and returns what it has done. Each entry of `agents` is what
-    /// that agent makes of registrations and reports.
+    /// Runs the state machine for some time, and returns its steps. Each entry of `agents` gives
+    /// that agent's outcomes for registrations and for heartbeats.
     fn run(tenure: &mut Tenure, now: &mut Time, agents: &[(Outcome, Outcome)]) -> Vec<Step> {
         let end = *now + TTL * 4;
         let mut steps = Vec::new();

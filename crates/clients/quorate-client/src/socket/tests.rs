@@ -1,4 +1,4 @@
-//! Names with several addresses.
+//! Host names with several addresses.
 
 use super::{Used, first_of};
 use std::net::SocketAddr;
@@ -27,7 +27,7 @@ fn each_attempt_begins_with_the_address_whose_use_is_the_longest_ago() {
         found[0]
     };
     assert_eq!([0; 4].map(|_| attempt(&[a, b, c])), [a, b, c, a]);
-    // In whatever order the name's addresses come, and when they change.
+    // This holds for any order of the resolved addresses, and when they change.
     assert_eq!(attempt(&[c, a, b]), b);
     assert_eq!(attempt(&[b, a]), a);
     let new = "127.0.0.3:1".parse().unwrap();
@@ -48,7 +48,7 @@ fn an_address_that_refuses_is_followed_by_the_next() {
     });
 }
 
-/// A queue that is full answers nobody, as a machine that is gone does.
+/// A listener with a full backlog does not respond, like a machine that is down.
 #[test]
 fn an_address_that_says_nothing_is_waited_for_beside_the_next() {
     run(async {

@@ -1,24 +1,24 @@
-//! What a cache does not know yet: the requests that wait, are on their way, or watch.
+//! The reads of a cache. Each is queued, in flight, or waiting for its watch to fire.
 //!
 //! ```text
 //! Queued -> Asked -> Watching -> Queued ...   with a watch for each node
 //!                 -> free                     with one watch for all
 //! ```
-//! A question that has lost its meaning stays until its answer has come, because its number is that
-//! of the request.
+//! An obsolete read keeps its slot until its response arrives, because the slot number is the
+//! request id.
 
 use super::Moment;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-/// What is asked about a node.
+/// What a read fetches about a znode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum What {
     /// Its data and stat.
     Data,
     /// The names of its children, and its stat.
     Children,
-    /// Whether it is there, and its stat.
+    /// Whether it exists, and its stat.
     Stat,
 }
 
@@ -27,7 +27,7 @@ enum Stage {
     Queued,
     Asked,
     Watching,
-    /// Nobody wants the answer, or there was one and no watch.
+    /// The read was cancelled, or it completed without setting a watch.
     Moot,
 }
 
@@ -36,50 +36,50 @@ pub(super) struct Question {
     pub(super) path: Arc<str>,
     pub(super) what: What,
     stage: Stage,
-    /// The answer shows no change that is older than this.
+    /// The response reveals no change that is older than this.
     pub(super) since: Moment,
-    /// The last event of the node, by its place among all events.
+    /// The position of the znode's last event among all events.
     pub(super) event: u64,
-    /// Whether the node was created since its last answer.
+    /// Whether the znode was created since the last response.
     pub(super) is_new: bool,
-    /// What the answer must show at least.
+    /// The minimum zxid that the response must reflect.
     pub(super) zxid: i64,
-    /// Whether the nodes below are to be visited as well.
+    /// Whether the znode's descendants must be visited too.
     pub(super) walks: bool,
-    /// How often its answer was older than its event.
+    /// How many times the response was older than the event.
     pub(super) stale_reads: u32,
 }
 
-/// How many requests are under way at most.
+/// The maximum number of requests in flight.
 const ASKED_MAX: usize = 512;
-/// How many are at first, before the size of the nodes is known.
+/// The initial limit on requests in flight, before the size of the znodes is known.
 const ASKED_FIRST: usize = 16;
-/// How many bytes of answers may be under way, as far as the size of the last nodes tells.
+/// The maximum size of the responses in flight, estimated from the size of recent znodes.
 const ANSWERS_MAX_BYTES: usize = 4 * 1024 * 1024;
 
-/// No question.
+/// Marks the absence of a read.
 const NONE: u32 = u32::MAX;
 
 #[derive(Debug, Default)]
 pub(super) struct Questions {
-    /// By their numbers.
+    /// All reads, indexed by id.
     all: Vec<Question>,
     free: Vec<u32>,
-    /// For each node the number of the question of each kind, or [`NONE`].
+    /// For each znode, the id of its read of each kind, or [`NONE`].
     numbers: BTreeMap<Arc<str>, [u32; 3]>,
     queue: VecDeque<u32>,
     asked: usize,
-    /// How many questions that are not answered begin at each moment.
+    /// The number of pending reads for each value of `since`.
     since: BTreeMap<Moment, usize>,
-    /// How many visit the nodes below theirs.
+    /// The number of reads that go down to their znode's descendants.
     walking: usize,
     answered: usize,
-    /// The size of a node's data, as a mean of the last ones, in bytes.
+    /// A running estimate of the size of a znode's data, in bytes.
     size: usize,
 }
 
 impl Questions {
-    /// Opens a question, or returns the one that is open already.
+    /// Queues a read, or returns the same read if it is already pending.
     pub(super) fn open(&mut self, path: &Arc<str>, what: What, since: Moment) -> &mut Question {
         let n = if let Some(n) = self.number(path, what) {
             if self.all[index(n)].stage != Stage::Watching {
@@ -108,14 +108,14 @@ impl Questions {
         &mut self.all[index(n)]
     }
 
-    /// Opens a question whose answer leads on to the nodes below.
+    /// Queues a read after which the znode's descendants are visited.
     pub(super) fn walk(&mut self, path: &Arc<str>, what: What, since: Moment) {
         if !std::mem::replace(&mut self.open(path, what, since).walks, true) {
             self.walking += 1;
         }
     }
 
-    /// Whether this was asked and not given up.
+    /// Whether this read exists and has not been cancelled.
     pub(super) fn has(&self, path: &str, what: What) -> bool {
         self.number(path, what).is_some()
     }
@@ -133,7 +133,7 @@ impl Questions {
         }
     }
 
-    /// The next question to ask, with its number, unless enough are under way.
+    /// The next read to send, with its id, unless the limit on requests in flight is reached.
     pub(super) fn next(&mut self) -> Option<(u32, &Question)> {
         let by_size = ANSWERS_MAX_BYTES / self.size.max(1);
         let limit = (ASKED_FIRST + self.answered).min(by_size).clamp(ASKED_FIRST, ASKED_MAX);
@@ -153,14 +153,14 @@ impl Questions {
         None
     }
 
-    /// Gives the memory of a first copy back.
+    /// Frees the memory that the initial load used.
     fn shrink(&mut self) {
         if self.free.len() == self.all.len() && self.all.len() > ASKED_MAX {
             (self.all, self.free, self.queue) = Default::default();
         }
     }
 
-    /// The question that an answer is for; `None` if nobody wants it any more.
+    /// The read that a response belongs to; `None` if it was cancelled.
     pub(super) fn answered(&mut self, n: u32) -> Option<Question> {
         self.asked -= 1;
         self.answered = self.answered.saturating_add(1);
@@ -172,18 +172,18 @@ impl Questions {
         Some(question.clone())
     }
 
-    /// The question that a watch has reopened.
+    /// The read whose watch has id `n`, if it is still waiting for that watch.
     pub(super) fn watching(&self, n: u32) -> Option<&Question> {
         self.all.get(index(n)).filter(|question| question.stage == Stage::Watching)
     }
 
-    /// Notes the size of a node's data.
+    /// Records the size of a znode's data.
     pub(super) fn weigh(&mut self, size: usize) {
-        // A large node counts at once, and is forgotten slowly.
+        // A large znode raises the estimate immediately; the estimate then decays slowly.
         self.size = size.max(self.size - self.size / 8);
     }
 
-    /// The answer did not serve: the question is asked again.
+    /// Queues the read again, because its response was unusable.
     pub(super) fn again(&mut self, n: u32, is_stale: bool) {
         let question = &mut self.all[index(n)];
         question.stage = Stage::Queued;
@@ -191,7 +191,7 @@ impl Questions {
         self.queue.push_back(n);
     }
 
-    /// The question is answered. Its watch may open it again.
+    /// Completes the read. If it has set a watch, the watch may queue it again.
     pub(super) fn settle(&mut self, n: u32, is_watched: bool) {
         let question = &mut self.all[index(n)];
         question.stage = if is_watched { Stage::Watching } else { Stage::Moot };
@@ -205,7 +205,7 @@ impl Questions {
         }
     }
 
-    /// Nobody wants to know this any more. Returns since when it was open.
+    /// Cancels a read. Returns the moment since which it was pending.
     pub(super) fn drop(&mut self, path: &str, what: What) -> Option<Moment> {
         let n = self.number(path, what)?;
         self.forget(path, what);
@@ -213,7 +213,7 @@ impl Questions {
         Some(self.all[index(n)].since)
     }
 
-    /// Nobody wants to know anything any more.
+    /// Cancels all reads.
     pub(super) fn clear(&mut self) {
         let numbers = std::mem::take(&mut self.numbers).into_values();
         numbers.flatten().filter(|n| *n != NONE).for_each(|n| self.give_up(n));
@@ -244,7 +244,7 @@ impl Questions {
         self.since.keys().next().copied()
     }
 
-    /// Whether there are nodes that were not visited.
+    /// Whether some znodes remain to be visited.
     pub(super) fn is_walking(&self) -> bool {
         self.walking > 0
     }

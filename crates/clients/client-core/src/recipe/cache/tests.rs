@@ -1,5 +1,5 @@
-//! Caches beside clients that write: each ends equal to the tree, tells every change in order, and no
-//! node goes back in time.
+//! Caches with concurrent writers: each cache converges to the tree, reports every change in order,
+//! and never shows a znode in an older state than before.
 
 use super::{Cache, Depth, State, Watching};
 use crate::recipe::world::{Judge, World, run};
@@ -9,7 +9,7 @@ use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-/// Makes some writes, all at once, and ends.
+/// Sends a few pipelined writes, and ends.
 #[derive(Debug)]
 struct Writer {
     ops: Vec<Op>,
@@ -43,16 +43,16 @@ struct Copies {
     watching: Watching,
     is_old: bool,
     tells_zxids: bool,
-    /// What the one cache has told last.
+    /// The znodes that the cache reported last.
     nodes: Option<Nodes>,
     is_current: bool,
-    /// No change that is told from now on was made before this one.
+    /// No change that is reported from now on may be older than this zxid.
     last: i64,
     marks: Rc<Cell<Marks>>,
 }
 
-/// How many changes were told, how many of them at once with others, and how often the copy was
-/// current again.
+/// Coverage counters: changes reported, changes reported in a batch with others, and how often the
+/// copy became current again.
 #[derive(Clone, Copy, Debug, Default)]
 struct Marks {
     changes: usize,
@@ -62,7 +62,7 @@ struct Marks {
 
 const ROOT: &str = "/r";
 
-/// A write that would succeed if it were done at once.
+/// A write that would succeed if it were applied immediately.
 fn op(world: &mut World<Copies>) -> Op {
     let paths = ["", "/a", "/b", "/a/a", "/a/b", "/a/a/a"].map(|path| format!("{ROOT}{path}"));
     let at = usize::try_from(world.rng.below(paths.len() as u64)).unwrap();
@@ -79,7 +79,7 @@ fn op(world: &mut World<Copies>) -> Op {
     Op::SetData { path, data, version: ANY_VERSION }
 }
 
-/// Whatever the server had when the client came to it is known now.
+/// Checks that the cache reflects everything the server had when the client connected.
 fn check_current(world: &World<Copies>, at: usize, nodes: &Nodes) {
     let trees = world.since_connected(at);
     for (path, node) in trees[0].iter().filter(|(path, _)| world.judge.includes(path)) {
@@ -149,13 +149,13 @@ impl Judge for Copies {
                 continue;
             };
             let above = path.rsplit_once('/').unwrap().0;
-            // Without a watch for all, nobody says when a node was deleted.
+            // Without a recursive watch, the cache cannot know when a znode was deleted.
             let is_exact = copies.watching == Watching::Together && !copies.is_old;
             let is_below = above.is_empty() || before.contains_key(above);
             assert!(is_below || !is_exact, "{path} without {above}");
             let was = old.as_ref().map(|old| old.stat).unwrap_or_default();
             assert!(was.mzxid < new.stat.mzxid, "{path} goes back: {old:?} {new:?}");
-            // Several changes may be told as one, at the place of any of them.
+            // Several changes may be coalesced into one, at the position of any of them.
             let first = new.stat.czxid.max(was.mzxid + 1);
             copies.last = copies.last.max(first);
             assert!(copies.last <= new.stat.mzxid, "{path} after {}: {new:?}", copies.last);
@@ -170,7 +170,7 @@ impl Judge for Copies {
 
     fn check(_: &World<Copies>) {}
 
-    /// Whether the copy is that of the newest tree.
+    /// Whether the copy equals the newest tree.
     fn is_done(world: &World<Copies>, at: usize) -> bool {
         let tree = world.now().iter().filter(|(path, _)| world.judge.includes(path));
         let tree = tree.map(|(path, node)| (path.as_str(), node.data.clone().unwrap_or_default()));
@@ -181,7 +181,7 @@ impl Judge for Copies {
     }
 }
 
-/// An overloaded server lets reads time out again and again, while the session lives.
+/// On an overloaded server, reads time out repeatedly while the session stays alive.
 #[test]
 fn a_cache_outlasts_any_number_of_lost_connections() {
     let mut cache = Cache::new(ROOT, Depth::Node, Watching::Apart);

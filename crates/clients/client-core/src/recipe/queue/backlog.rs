@@ -1,7 +1,8 @@
-//! The items that a client knows of, so that it need not list them anew for each one that it takes.
+//! A cached list of a queue's items, so that a consumer need not list the queue for every item it
+//! takes.
 //!
-//! Others take from the same queue. So a client whose choice was taken already chooses among more
-//! items next time, until few clients choose the same.
+//! Other consumers take from the same queue. A consumer whose chosen item was already taken picks
+//! from a wider window next time, until collisions are rare.
 
 use super::item::class;
 use base::Rng;
@@ -9,18 +10,18 @@ use std::collections::VecDeque;
 
 #[derive(Debug, Default)]
 pub(super) struct Backlog {
-    /// The names, the first one first.
+    /// The item names, in queue order.
     names: VecDeque<String>,
-    /// How many choices are left before the list is too old.
+    /// How many more items can be chosen before the list must be refreshed.
     left: usize,
-    /// Among how many the next one is chosen.
+    /// The next item is chosen at random among this many items at the front.
     window: usize,
 }
 
-/// Among how many items a client chooses at most.
+/// The maximum size of the window.
 const WINDOW_MAX: usize = 256;
-/// A list serves until this part of it was taken. So it costs as many names for each item, and an
-/// urgent item that comes later waits for this part.
+/// A list is refreshed once `1 / PART` of it has been taken. Each item thus costs `PART` listed
+/// names, and a later item of higher priority waits for at most that fraction.
 const PART: usize = 8;
 
 impl Backlog {
@@ -34,24 +35,25 @@ impl Backlog {
     pub(super) fn choose(&mut self, rng: &mut Rng) -> Option<String> {
         self.left = self.left.checked_sub(1)?;
         let first = class(self.names.front()?);
-        // No item comes before a more urgent one.
+        // Never choose an item before one of higher priority.
         let window = self.names.iter().take(self.window.max(1));
         let alike = window.take_while(|name| class(name) == first).count();
         self.names.remove(usize::try_from(rng.below(alike as u64)).unwrap_or(0))
     }
 
-    /// The item was there for this client.
+    /// Records that this consumer got the chosen item.
     pub(super) fn hit(&mut self) {
         self.window = self.window * 7 / 8;
     }
 
-    /// Somebody else was faster. If the item is gone as well, the list is rather old.
+    /// Records that another consumer was faster. If the item is already deleted, the list is
+    /// probably stale.
     pub(super) fn miss(&mut self, is_gone: bool) {
         self.window = (self.window.max(1) * 2).min(WINDOW_MAX);
         self.left = self.left.saturating_sub(if is_gone { PART } else { 0 });
     }
 
-    /// The item was given back, and comes next.
+    /// Puts a released item back, so that it is chosen next.
     pub(super) fn give_back(&mut self, name: String) {
         self.names.push_front(name);
         self.left += 1;

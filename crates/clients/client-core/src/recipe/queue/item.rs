@@ -3,17 +3,17 @@
 use crate::recipe::Layout;
 use bytes::Bytes;
 
-/// What Curator's items begin with.
+/// The format version at the start of Curator's items.
 const VERSION: [u8; 4] = [0, 1, 0, 1];
 const ITEM: u8 = 1;
 const END: u8 = 2;
 
-/// What the name of a new item begins with. The lowest priority comes first; `None` if the queue has
-/// none.
+/// The name prefix of a new item. The lowest priority value sorts first; `None` for a queue without
+/// priorities.
 pub(super) fn prefix(layout: Layout, priority: Option<i32>) -> String {
     match (layout, priority) {
         (Layout::Curator, None) => "queue-".to_owned(),
-        // The first digit puts numbers below 0 before the others.
+        // The first digit sorts negative priorities before the others.
         (Layout::Curator, Some(priority)) => {
             format!("queue-{}{priority:08X}", u8::from(priority >= 0))
         }
@@ -21,10 +21,10 @@ pub(super) fn prefix(layout: Layout, priority: Option<i32>) -> String {
     }
 }
 
-/// kazoo's default. Its priorities have three digits.
+/// kazoo's default priority. Its priorities have three digits.
 const PRIORITY: i32 = 100;
 
-/// Whether a node is an item. Others are left alone.
+/// Whether a znode is an item. Other znodes are ignored.
 pub(super) fn is_item(layout: Layout, name: &str) -> bool {
     name.starts_with(match layout {
         Layout::Curator => "queue-",
@@ -45,7 +45,7 @@ pub(super) fn encode(layout: Layout, data: &Bytes) -> Bytes {
     [&VERSION[..], &[ITEM], &size.to_be_bytes(), data, &[END]].concat().into()
 }
 
-/// The data of the items in a node. Curator may put several into one.
+/// Decodes the items in a znode. Curator may store several items in one znode.
 pub fn decode(layout: Layout, data: &Bytes) -> Result<Vec<Bytes>, &'static str> {
     if layout == Layout::Kazoo {
         return Ok(vec![data.clone()]);

@@ -1,16 +1,17 @@
-//! A queue whose items survive those who take them.
+//! A work queue whose items survive the failure of their consumer.
 //!
-//! An item is a node with a number. To take one, a client creates an ephemeral node with the same name
-//! in another folder. When the item is done, both are deleted together. When the client dies before
-//! that, only the second one is gone, and somebody else takes the item.
+//! An item is a sequential znode. To take an item, a consumer locks it by creating an ephemeral
+//! znode of the same name under another parent. When the item is confirmed, both znodes are deleted
+//! atomically. If the consumer dies first, only the lock disappears, and another consumer takes the
+//! item.
 //!
-//! Clients that find nothing stand in a line, and only the first one watches the queue. So a new item
-//! wakes one of them.
+//! Consumers that find no item wait in a lock queue, and only the first of them watches the items.
+//! A new item therefore wakes one consumer.
 //!
 //! Guarantees:
-//! - An item is put once, also when the reply is lost.
-//! - An item is confirmed by one client only. It may be *worked on* by two, if the first does not
-//!   notice in time that it has lost the item.
+//! - An item is enqueued exactly once, even if the reply is lost.
+//! - Only one consumer confirms an item. Two consumers may *process* it, if the first does not
+//!   detect in time that it has lost the item.
 
 mod backlog;
 mod item;
@@ -28,27 +29,27 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use wire::{Acl, ErrorCode};
 
-/// A queue, as one session sees it. Clones share what they know of it.
+/// One session's view of a queue. Clones share their cached state.
 #[derive(Clone, Debug)]
 pub struct Queue {
-    /// The folder with the items.
+    /// The parent znode of the items.
     pub items: String,
-    /// The folder for the nodes of those who have taken them.
+    /// The parent znode of the locks on taken items.
     pub taken: String,
-    /// Whose names and data the items have.
+    /// Which library's names and data format the items use.
     pub layout: Layout,
-    /// The access list of the nodes.
+    /// The ACL of the znodes.
     pub acl: Vec<Acl>,
     marks: Marks,
     backlog: Arc<Mutex<Backlog>>,
 }
 
-/// Says whether an item is done when it is given up.
+/// A flag that says whether an item has been processed when its recipe is stopped.
 #[derive(Clone, Debug, Default)]
 pub struct Confirmation(Arc<AtomicBool>);
 
 impl Confirmation {
-    /// The item is done: have the recipe delete it when it is stopped.
+    /// Marks the item as processed, so that the recipe deletes it when it is stopped.
     pub fn confirm(&self) {
         self.0.store(true, Ordering::Release);
     }
@@ -59,7 +60,7 @@ struct Locked {
     name: String,
     data: Bytes,
     token: i64,
-    /// What the lock says.
+    /// The data of the lock znode, which identifies this consumer.
     own: Bytes,
 }
 
@@ -68,7 +69,7 @@ const TAKEN: u32 = 1;
 const LOCK: u32 = 2;
 
 impl Queue {
-    /// The queue with these folders.
+    /// The queue under these two parent znodes.
     #[must_use]
     pub fn new(items: &str, taken: &str, layout: Layout, acl: Vec<Acl>) -> Queue {
         Queue {
@@ -81,7 +82,7 @@ impl Queue {
         }
     }
 
-    /// The machine that puts an item into the queue. Those with the lowest priority come first.
+    /// The recipe that enqueues an item. Items with the lowest priority value are taken first.
     #[must_use]
     pub fn put(self, data: Bytes, priority: Option<i32>, random: u128) -> impl Recipe + 'static {
         Flow::new(|link| async move {
@@ -113,8 +114,8 @@ impl Queue {
         self.marks.is_empty()
     }
 
-    /// The machine that deletes what this session has left beside the items for its puts. Run it when
-    /// nobody uses the queue here any more.
+    /// The recipe that deletes the marks that this session created for its puts. Run it when this
+    /// session no longer uses the queue.
     #[must_use]
     pub fn clean(self) -> impl Recipe + 'static {
         Flow::new(|link| async move {
@@ -122,7 +123,7 @@ impl Queue {
         })
     }
 
-    /// The machine that takes an item, and keeps it until it is stopped.
+    /// The recipe that takes an item, and holds it until the recipe is stopped.
     #[must_use]
     pub fn take(self, confirmation: Confirmation, random: u128) -> impl Recipe + 'static {
         Flow::new(|link| self.run(link, confirmation, random))
@@ -144,7 +145,7 @@ impl Queue {
         }
     }
 
-    /// Waits for an item that nobody else has.
+    /// Waits for an unlocked item, and locks it.
     async fn find(
         &self,
         link: &Link,
@@ -169,7 +170,7 @@ impl Queue {
             if turn.is_some() {
                 link.tell(News::Waiting { ahead: 0, holder: self.items.clone() });
                 link.changed(ITEMS..TAKEN + 1).await?;
-                // What has changed is not known.
+                // The event does not say what changed, so list again.
                 self.backlog().replace(Vec::new());
             } else {
                 let line = format!("{}-line", self.taken);
@@ -188,7 +189,7 @@ impl Queue {
         self.backlog.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Lists the items that nobody has, and says whether there are any.
+    /// Lists the unlocked items, and returns whether there are any.
     async fn list(&self, link: &Link, is_watched: bool) -> Result<bool, Error> {
         for _ in 0..FOLDERS_MAX {
             let list = |n: u32, path: &str| {
@@ -219,10 +220,10 @@ impl Queue {
         Err(Error::Refused(ErrorCode::NoNode))
     }
 
-    /// Takes an item, unless somebody else has it or had it.
+    /// Locks an item, unless another consumer has locked or already confirmed it.
     async fn lock(&self, link: &Link, name: String, random: u128) -> Result<Option<Locked>, News> {
         let (item, lock) = (self.item(&name), self.lock_of(&name));
-        // Tells this lock from all others when the reply is lost.
+        // Identifies this lock as ours if the reply is lost.
         let own = Bytes::from(format!("{random:032x}"));
         let ops = vec![
             Op::Check { path: item.clone(), version: ANY_VERSION },
@@ -251,7 +252,7 @@ impl Queue {
                 self.backlog().miss(false);
                 return Ok(None);
             }
-            // The folder is gone: the next list creates it again.
+            // The parent is missing: the next listing recreates it.
             Err(error) if is_refused(&error, 1, ErrorCode::NoNode) => true,
             Err(error) => return fail(alone(error)),
         };
@@ -271,7 +272,7 @@ impl Queue {
                 let (data, token) = (data.unwrap_or_default(), stat.map_or(0, |stat| stat.czxid));
                 return Ok(Some(Locked { name, data, token, own }));
             }
-            // Somebody who ignores locks has deleted the item.
+            // A client that ignores locks has deleted the item.
             (Err(Error::Refused(ErrorCode::NoNode)), _) => None,
             (Err(error), _) | (_, Err(error)) => Some(error),
             _ => Some(Error::BadReply),
@@ -280,7 +281,7 @@ impl Queue {
         failure.map_or(Ok(None), fail)
     }
 
-    /// What the client that has a lock has written into it.
+    /// The data of a lock znode, which identifies its owner.
     async fn owner(&self, link: &Link, lock: &str) -> Result<Option<Bytes>, Error> {
         link.read(Request::Sync { path: lock.to_owned() }).await?;
         match link.read(Request::GetData { path: lock.to_owned(), watch: None }).await {
@@ -321,7 +322,8 @@ impl Queue {
         }
     }
 
-    /// Deletes the lock on an item. When the reply is lost, the lock may be somebody else's by then.
+    /// Deletes the lock on an item. After a lost reply the owner is checked again, because another
+    /// consumer may have locked the item by then.
     async fn unlock(&self, link: &Link, lock: &str, own: &Bytes) -> Result<(), Error> {
         loop {
             let delete = Op::Delete { path: lock.to_owned(), version: ANY_VERSION };
@@ -334,7 +336,7 @@ impl Queue {
         }
     }
 
-    /// Deletes an item and the lock that this client has on it, both or none.
+    /// Atomically deletes an item and this client's lock on it.
     async fn confirm(&self, link: &Link, item: &str, lock: &str, own: &Bytes) -> News {
         let delete = |path: &str| Op::Delete { path: path.to_owned(), version: ANY_VERSION };
         let failure = loop {
@@ -344,7 +346,7 @@ impl Queue {
                     Ok(Some(owner)) if owner == *own => {}
                     Ok(_) => match link.version(item).await {
                         Ok(None) => return News::Done,
-                        // Somebody has deleted the lock.
+                        // The item still exists, so the lock was deleted externally.
                         Ok(Some(_)) => return News::Failed(Loss::Deleted),
                         Err(error) => return News::Failed(error.into()),
                     },

@@ -1,4 +1,5 @@
-//! Takers and putters in one queue: no item is lost, none is confirmed twice, and takers do not fight.
+//! Producers and consumers on one queue: no item is lost, none is confirmed twice, and no two
+//! consumers hold the same item.
 
 use super::{Confirmation, Queue};
 use crate::Error;
@@ -10,7 +11,7 @@ use std::collections::BTreeMap;
 /// How many clients only put items into the queue.
 const PUTTERS: usize = 1;
 
-/// What each item has gone through.
+/// The history of each item.
 #[derive(Default)]
 struct Work {
     layout: Layout,
@@ -19,10 +20,10 @@ struct Work {
     confirmations: BTreeMap<usize, Confirmation>,
     putting: BTreeMap<usize, u32>,
     put: Vec<u32>,
-    /// The items that clients have, and those that were confirmed.
+    /// The items that consumers hold, and the items that were confirmed.
     taken: BTreeMap<usize, u32>,
     done: Vec<u32>,
-    /// Those whose client lost its session while it confirmed them.
+    /// The items whose consumer lost its session while confirming them.
     unknown: Vec<u32>,
 }
 
@@ -54,7 +55,7 @@ impl Judge for Work {
         Box::new(queue.take(confirmation, random))
     }
 
-    #[allow(clippy::wildcard_enum_match_arm)] // other news change nothing here
+    #[allow(clippy::wildcard_enum_match_arm)] // other updates are irrelevant here
     fn told(world: &mut World<Work>, at: usize, news: &News) {
         match news {
             News::Done if at < PUTTERS => {
@@ -71,7 +72,7 @@ impl Judge for Work {
                 let item = number(&items[0]);
                 assert!(!world.judge.done.contains(&item), "{item} comes again");
                 world.judge.taken.insert(at, item);
-                // A third of the items is given back.
+                // A third of the items are released unconfirmed.
                 if !world.rng.one_in(3) {
                     world.judge.confirmations[&at].confirm();
                 }
@@ -92,7 +93,7 @@ impl Judge for Work {
         let mut items: Vec<&u32> = (0..Self::CLIENTS).filter_map(held).collect();
         items.sort_unstable();
         assert!(items.is_sorted_by(|one, other| one < other), "two have the same: {items:?}");
-        // What was put and not confirmed is there, once.
+        // Every item that was put and not confirmed exists exactly once.
         let mut left: Vec<u32> = world.names("/q").iter().map(|name| world.item(name)).collect();
         left.sort_unstable();
         assert!(left.is_sorted_by(|one, other| one < other), "an item was doubled: {left:?}");
@@ -113,7 +114,7 @@ impl World<Work> {
         number(&super::decode(self.judge.layout, &data).unwrap()[0])
     }
 
-    /// Whether a client is confirming this item, and may not know yet that it has.
+    /// Whether a client is confirming this item, and may not know the outcome yet.
     fn is_ending(&self, item: u32) -> bool {
         let mut taken = self.judge.taken.iter();
         taken.any(|(at, taken)| *taken == item && self.clients[*at].is_stopped)

@@ -1,4 +1,4 @@
-//! A client of the tests' ZooKeeper: its recipe, its session, and what is on its way.
+//! A client of the ZooKeeper model: its recipe, its session, and its messages in flight.
 
 use super::tree::Tree;
 use crate::recipe::{Fact, News, Recipe};
@@ -7,40 +7,40 @@ use std::collections::VecDeque;
 
 pub(in crate::recipe) struct Client {
     pub(in crate::recipe) recipe: Option<Box<dyn Recipe>>,
-    /// The requests on their way, each with whether the session was in doubt when it was sent.
+    /// The requests in flight, each with whether the session was in doubt when it was sent.
     pub(super) asked: VecDeque<(u32, Request, bool)>,
-    /// What the server has sent and the client has not read yet.
+    /// The messages that the server has sent and the client has not read yet.
     pub(super) socket: VecDeque<Sent>,
-    /// How many transactions the client's server has applied, and how many the client knows of.
+    /// How many transactions the client's server has applied, and how many the client has seen.
     pub(super) view: usize,
     pub(super) seen: usize,
-    /// How many transactions there were when the recipe began.
+    /// The number of transactions when the recipe started.
     pub(super) begun: usize,
-    /// All events of so many transactions have come.
+    /// The client has received all events of this many transactions.
     pub(super) proven: usize,
-    /// How many the client's server had applied when the client came to it.
+    /// How many transactions the client's server had applied when the client connected.
     pub(super) connected: usize,
-    /// The step up to which the client's machine sleeps.
+    /// The step until which the client is paused.
     pub(super) wakes: usize,
     pub(super) watches: Vec<Watch>,
-    /// Whether the client's own clock says that the session may be over.
+    /// Whether, by the client's own clock, the session may have expired.
     pub(in crate::recipe) is_overdue: bool,
     pub(super) was_told: bool,
     pub(super) has_session: bool,
-    /// What the recipe has told to be held.
+    /// The resource that the recipe has reported as held.
     pub(in crate::recipe) held: Option<News>,
     pub(in crate::recipe) is_stopped: bool,
-    /// Whether the caller was told that it has lost what it held, and so lets go of it at last.
+    /// Whether the resource was reported as lost, so that the caller eventually releases it.
     pub(in crate::recipe) has_lost: bool,
     /// Whether no recipe has run on the session yet.
     pub(in crate::recipe) is_new_session: bool,
 }
 
-/// A fact from a server, and how many transactions it shows; 0 if it does not say.
+/// A fact from a server, and how many transactions it reflects; 0 if it does not say.
 pub(super) struct Sent {
     pub(super) fact: Fact,
     pub(super) view: usize,
-    /// The request that it answers.
+    /// The request that it responds to.
     pub(super) request: Option<(Request, bool)>,
     /// The watch that has fired.
     pub(super) watch: Option<Watch>,
@@ -57,7 +57,7 @@ pub(super) struct Watch {
 pub(super) enum Kind {
     Data,
     Children,
-    /// All nodes from there on. It stays.
+    /// A persistent watch on the znode and all its descendants.
     Subtree,
 }
 
@@ -84,7 +84,7 @@ impl Client {
         }
     }
 
-    /// The watches that stay tell every change of one transaction.
+    /// Fires the persistent watches for every change of one transaction.
     pub(super) fn report(&mut self, before: &Tree, after: &Tree, told: usize) {
         let zxid = if told > 0 { i64::try_from(told).unwrap() } else { -1 };
         for watch in self.watches.iter().filter(|watch| watch.kind == Kind::Subtree) {
@@ -103,7 +103,8 @@ impl Client {
         }
     }
 
-    /// The watches fire of which the node differs. The events tell the transaction, or 0.
+    /// Fires the one-time watches whose znode differs between the trees. The events carry the
+    /// transaction `told`, or 0.
     pub(super) fn fire(&mut self, before: &Tree, after: &Tree, told: usize) {
         let fired = self.watches.extract_if(.., |watch| watch.differs(before, after));
         self.socket.extend(fired.map(|watch| Sent {

@@ -1,4 +1,4 @@
-//! The servers of the tests' ZooKeeper: what they answer, and what they have applied.
+//! The servers of the ZooKeeper model: how they respond to requests and apply transactions.
 
 use super::client::{Kind, Watch};
 use super::tree::{Tree, apply, children, stat};
@@ -8,7 +8,7 @@ use std::rc::Rc;
 use wire::ErrorCode;
 
 impl<J: Judge> World<J> {
-    /// Does a request of a client at its server, and returns the answer.
+    /// Executes a client's request on its server, and returns the response.
     #[expect(clippy::wildcard_enum_match_arm, reason = "recipes make no other requests")]
     pub(super) fn serve(&mut self, at: usize, n: u32, request: &Request) -> Result<Reply, Error> {
         match request {
@@ -90,7 +90,7 @@ impl<J: Judge> World<J> {
             .map(|(index, op)| apply(&mut tree, at, zxid, op).map_err(|code| (index, code)))
             .collect::<Result<_, _>>()?;
         self.commit(tree);
-        // The server that brought a transaction has applied it when it answers.
+        // The server that forwarded a write has applied it by the time it responds.
         self.advance(at, usize::MAX);
         Ok(results)
     }
@@ -99,7 +99,7 @@ impl<J: Judge> World<J> {
         self.history.push(Rc::new(tree));
     }
 
-    /// Somebody else deletes a node.
+    /// Deletes a znode, as an external client would.
     pub(in crate::recipe) fn delete(&mut self, path: &str) {
         let mut tree = self.now().clone();
         let zxid = i64::try_from(self.history.len()).unwrap();
@@ -109,7 +109,7 @@ impl<J: Judge> World<J> {
         }
     }
 
-    /// Somebody else creates a node, if there is a folder for it.
+    /// Creates a znode if its parent exists, as an external client would.
     pub(in crate::recipe) fn create(&mut self, path: &str) {
         let mut tree = self.now().clone();
         let zxid = i64::try_from(self.history.len()).unwrap();
@@ -119,7 +119,7 @@ impl<J: Judge> World<J> {
         }
     }
 
-    /// A client's server applies some more transactions, and tells the events.
+    /// Makes a client's server apply more transactions and send the resulting events.
     pub(super) fn advance(&mut self, at: usize, steps: usize) {
         let last = self.history.len() - 1;
         let client = &mut self.clients[at];

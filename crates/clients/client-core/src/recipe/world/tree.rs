@@ -1,11 +1,11 @@
-//! The nodes of the tests' ZooKeeper, and what writes do to them.
+//! The znodes of the ZooKeeper model, and the effect of writes on them.
 
 use crate::{ANY_VERSION, Mode, Op, OpResult};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use wire::{Acl, ErrorCode, Stat};
 
-/// The nodes after one transaction.
+/// The znodes after one transaction.
 pub(in crate::recipe) type Tree = BTreeMap<String, Node>;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -14,9 +14,9 @@ pub(in crate::recipe) struct Node {
     pub(super) mzxid: i64,
     pub(super) pzxid: i64,
     pub(in crate::recipe) version: i32,
-    /// How many numbers its children have had.
+    /// The sequence counter for its children.
     numbers: i32,
-    /// The client whose session it ends with.
+    /// The client whose session owns it, if it is ephemeral.
     pub(in crate::recipe) owner: Option<usize>,
     pub(in crate::recipe) data: Option<Bytes>,
     pub(in crate::recipe) acl: Vec<Acl>,

@@ -1,4 +1,5 @@
-//! The server model: a tree that remembers who changed it when, and connections with watches.
+//! The server model: a tree that records which request changed it and when, and connections with
+//! watches.
 
 use bytes::Bytes;
 use jute::{Decode, Encode, Reader, put_int, put_string};
@@ -29,9 +30,9 @@ pub(super) type Fired = Vec<(EventType, String, i64)>;
 pub(super) struct Tree {
     pub(super) nodes: BTreeMap<String, Node>,
     pub(super) zxid: i64,
-    /// How often each caller's write was done; 0 is everybody else.
+    /// How many times each request's write was applied; key 0 stands for other clients.
     pub(super) done: BTreeMap<u64, usize>,
-    /// The step of each path's last change, of its own and of its children.
+    /// For each path, the steps of the last change to the znode and to its children.
     changed: BTreeMap<String, (usize, usize)>,
 }
 
@@ -94,7 +95,7 @@ impl Tree {
         Ok((node.stat(), vec![(EventType::NodeDeleted, path.to_owned(), zxid), child]))
     }
 
-    /// The last step that a watch which stays must have told of.
+    /// The step of the last change that a persistent watch must have reported.
     pub(super) fn last_change(&self, path: &str, recursive: bool) -> usize {
         if recursive {
             let below = format!("{path}/");
@@ -110,9 +111,9 @@ impl Tree {
 #[derive(Debug, Default)]
 pub(super) struct Connection {
     open: bool,
-    /// By the number of the type that a removal names.
+    /// The watched paths, keyed by watcher type.
     watches: BTreeMap<i32, BTreeSet<String>>,
-    /// How many requests set watches again.
+    /// The number of setWatches requests received.
     pub(super) set_watches: usize,
 }
 

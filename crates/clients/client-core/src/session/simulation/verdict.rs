@@ -1,10 +1,11 @@
-//! What a run must have come to: outcomes beside what the server did, watchers beside what changed.
+//! The final checks of a run: outcomes against the writes that the server applied, and watchers
+//! against the changes that happened.
 
 use super::{Asked, Waits, Watcher, World};
 use crate::{Error, EventKind};
 
 impl World {
-    /// Judges a run that has settled; see the parent module for what is checked.
+    /// Checks a run that has settled; the parent module lists the checks.
     pub(super) fn verdict(&mut self) {
         for (ctx, (asked, _)) in &self.asked {
             let outcome = self.outcomes.get(ctx);

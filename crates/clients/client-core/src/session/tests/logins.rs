@@ -1,4 +1,4 @@
-//! Logins, against the server's side of the same mechanism.
+//! SASL authentication, tested against the server side of the same mechanism.
 
 use super::{Sent, World, get, set};
 use crate::Error;
@@ -8,7 +8,7 @@ use sasl::{Acceptor, Accounts, Answer, Client, Password};
 use std::collections::BTreeMap;
 use wire::{ErrorCode, OpCode};
 
-/// Connects with a login, as a host does.
+/// Connects with SASL authentication, as a driver does.
 fn connect(world: &mut World, password: &str) -> LinkId {
     let client = Client::new(sasl::CLIENTS, "bob", Password::new(password), [3; 16]);
     world.give(Input::Login { user: "bob".to_owned(), login: Box::new(client) });
@@ -20,7 +20,7 @@ fn accounts() -> Accounts {
     Accounts::new(sasl::CLIENTS, users, [5; 32])
 }
 
-/// The token that the session has sent, and nothing besides.
+/// The token that the session has sent. Asserts that it sent nothing else.
 fn token(world: &mut World) -> (i32, Vec<u8>) {
     let mut sent = world.sent();
     assert_eq!(sent.len(), 1, "nothing else is on its way during a login");
@@ -35,7 +35,7 @@ fn answer(world: &mut World, link: LinkId, xid: i32, token: Option<&[u8]>) {
     world.reply(link, xid, 0, 0, &body);
 }
 
-/// Plays the server until the login is over.
+/// Acts as the server until authentication is complete.
 fn log_in(world: &mut World, link: LinkId, number: u128) {
     let mut login = accounts().begin(number);
     loop {

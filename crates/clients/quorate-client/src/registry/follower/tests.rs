@@ -1,4 +1,4 @@
-//! A registry that loses its memory, its hosts or itself, and what callers see of that.
+//! What callers see when the registry loses its state, loses hosts, or becomes unreachable.
 
 use super::{Answer, Follower, PACE, Question, Step};
 use crate::registry::instance::{Instance, Word};
@@ -6,7 +6,7 @@ use crate::registry::known::DOUBT_MAX;
 use base::{Rng, Time};
 use std::time::Duration;
 
-/// A program beside agents of which each one has an answer.
+/// A client and its agents, each of which has a fixed response.
 struct World {
     follower: Follower,
     now: Time,
@@ -18,7 +18,7 @@ fn instances(ids: &str, word: Word) -> Vec<(Instance, Word)> {
     ids.split_whitespace().map(|id| (instance(id), word)).collect()
 }
 
-/// What an agent knows: which ones work, and how the others are.
+/// An agent's view: the healthy instances, and the health of the others.
 fn knows(index: u64, working: &str, others: &[(&str, Word)]) -> Option<Answer> {
     let mut all = instances(working, Word::Works);
     all.extend(others.iter().flat_map(|(ids, word)| instances(ids, *word)));
@@ -31,7 +31,7 @@ impl World {
         World { follower, now: Time::ZERO + Duration::from_secs(1000), agents: agents.to_vec() }
     }
 
-    /// Lets so much time pass, and returns who is listed; with a `?` if it is doubted.
+    /// Advances the time, and returns the listed instances. Doubted instances have a `?`.
     fn pass(&mut self, time: Duration) -> String {
         let end = self.now + time;
         while self.now <= end {
