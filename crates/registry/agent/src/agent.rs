@@ -1,4 +1,4 @@
-//! An agent with all of its parts.
+//! A complete agent: gossip, registry, health checks, bridges, the HTTP API and DNS.
 
 use crate::bridging;
 use crate::centres::{Centres, WIDE};
@@ -24,27 +24,27 @@ use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use web::{Port, Web};
 
-/// An agent that runs until it leaves.
+/// A running agent. It runs until [`Agent::leave`] is called.
 #[derive(Debug)]
 pub struct Agent {
     host: Host,
-    /// In the pool of all data centres, if it takes part.
+    /// This agent's member of the WAN pool, if it joins that pool.
     wide: Option<Host>,
     web: Web,
     leaves: Arc<Notify>,
     bridges: JoinSet<()>,
     ensemble: Option<Ensemble>,
-    /// Where callers find its HTTP API, if it is on.
+    /// The address of the HTTP API, if it is enabled.
     pub http: Option<SocketAddr>,
-    /// Where it answers queries of names, if it does.
+    /// The address of the DNS server, if it is enabled.
     pub dns: Option<SocketAddr>,
 }
 
 impl Agent {
-    /// Starts all parts. Call it inside the runtime that is to run them.
+    /// Starts all components. Call it inside the runtime that will run them.
     ///
     /// # Errors
-    /// If a port, an address, a name or a folder cannot be used.
+    /// If a port, an address, a name or a directory cannot be used.
     pub async fn start(mut options: Options) -> Result<Agent, StartError> {
         let settings = dns::Settings {
             domain: options.domain.clone(),
@@ -118,26 +118,26 @@ impl Agent {
         Ok(agent)
     }
 
-    /// The part that others talk to.
+    /// The component that talks to the other agents of this datacenter.
     #[must_use]
     pub fn host(&self) -> &Host {
         &self.host
     }
 
-    /// The part that talks to other data centres, if it takes part in their pool.
+    /// The component that talks to other datacenters, if this agent is in the WAN pool.
     #[must_use]
     pub fn wide(&self) -> Option<&Host> {
         self.wide.as_ref()
     }
 
-    /// Ends when a client of the API has told the agent to leave.
+    /// Completes when an API client has asked the agent to leave.
     pub async fn is_dismissed(&self) {
         self.leaves.notified().await;
     }
 
-    /// Leaves the others in peace, and closes all ports.
+    /// Leaves the cluster gracefully and closes all ports.
     pub async fn leave(mut self) {
-        // Another agent goes on with them at once.
+        // Stop the bridges first, so that another agent can take them over at once.
         self.bridges.shutdown().await;
         if let Some(wide) = &self.wide {
             wide.leave().await;
@@ -146,23 +146,25 @@ impl Agent {
         if let Some(ensemble) = &self.ensemble {
             ensemble.close().await;
         }
-        // Its thread may take a second, in which the runtime should go on.
+        // Stopping the web thread can take a second, which must not block the runtime.
         let _ = tokio::task::spawn_blocking(|| self.web.stop()).await;
     }
 }
 
-/// As many callers as the system has files for, but for those that the agent needs itself.
+/// The limit on HTTP connections: the file descriptor limit minus the agent's own needs, and at
+/// most [`CONNECTIONS_MAX`].
 fn connections_max() -> usize {
     let files = getrlimit(Resource::Nofile).current.and_then(|files| usize::try_from(files).ok());
     let left = files.unwrap_or(usize::MAX).saturating_sub(OWN_FILES);
     CONNECTIONS_MAX.min(left).max(1)
 }
 
-/// For other agents, health checks, queries of names and files: each of them has a limit of its own.
+/// File descriptors reserved for gossip, health checks, DNS and files. Each of these uses has its
+/// own limit.
 const OWN_FILES: usize = 768;
-/// They all need the registry for a moment, so more of them gain nothing.
+/// Every HTTP thread briefly locks the registry, so more threads would gain nothing.
 const HTTP_THREADS_MAX: usize = 4;
-/// Longer than any client waits for a change: ten minutes and a sixteenth.
+/// Longer than the longest blocking query: ten minutes plus a sixteenth of jitter.
 const IDLE_MAX: Duration = Duration::from_secs(700);
-/// Most of them wait for changes, and each costs some memory.
+/// Most connections hold a blocking query, and each connection costs memory.
 const CONNECTIONS_MAX: usize = 25_000;

@@ -1,9 +1,14 @@
-//! Service discovery in ZooKeeper, and the service registry: what either side lacks of the other.
+//! Compares service discovery in ZooKeeper with the service registry, and finds the instances that
+//! each side is missing.
 //!
-//! A fleet that moves from one to the other, host by host, has programs on both sides. [`plan()`]
-//! compares them: instances that only nodes stand for are to be registered, and those that are only
-//! registered get nodes. Invariants: what came over the bridge never goes back; a node that the
-//! bridge has not written is never changed.
+//! A fleet that migrates from one to the other, host by host, has programs on both sides.
+//! [`plan()`] compares the two: instances that exist only as znodes must be registered, and
+//! instances that exist only in the registry get znodes.
+//!
+//! # Invariants
+//!
+//! - An instance that was copied over the bridge is never copied back.
+//! - The bridge never changes a znode that it did not write.
 
 mod curator;
 mod dubbo;

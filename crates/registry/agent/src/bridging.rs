@@ -1,8 +1,8 @@
-//! Bridges between the registry and service discovery in an ensemble.
+//! Runs the bridges between the registry and service discovery in an ensemble.
 //!
-//! Of all agents that have the same bridge one holds a lock, and keeps both sides alike. What it
-//! writes belongs to nobody's session, so the next one only goes on. Without the ensemble all stays as
-//! it is.
+//! Among the agents that are configured with the same bridge, one holds a lock and keeps both sides
+//! in sync. The znodes that it writes are persistent, so the next lock holder simply continues.
+//! While the ensemble is unavailable, nothing changes on either side.
 
 mod imports;
 
@@ -21,7 +21,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 
-/// Starts the bridges of an agent. They end with the result.
+/// Starts the bridges of an agent. Dropping the result stops them.
 pub(crate) fn start(host: &Host, options: &Options) -> Result<JoinSet<()>, StartError> {
     host.with_registry(|registry, now, out| {
         imports::forget_all_but(registry, now, out, &options.bridges);
@@ -33,7 +33,8 @@ pub(crate) fn start(host: &Host, options: &Options) -> Result<JoinSet<()>, Start
         };
         let failed = |error| StartError::Ensemble(ensemble.clone(), error);
         ensemble.parse::<ConnectString>().map_err(failed)?;
-        // The folder is for what agents have there. The target's begins at the root.
+        // The path in the connect string applies only to the agents' own znodes. The target's path
+        // is absolute.
         let (servers, folder) = ensemble.split_once('/').unwrap_or((ensemble, FOLDER));
         let bridge = Bridge {
             host: host.clone(),
@@ -59,16 +60,17 @@ struct Bridge {
     lock: String,
     /// This agent's name.
     name: String,
-    /// Why it pauses, and what was wrong at the last look: neither need be told again.
+    /// The last error that paused the bridge. It and the problems of the last pass, in `told`, are
+    /// not logged again.
     trouble: Option<Error>,
     told: BTreeSet<String>,
 }
 
-/// All instances that are registered, each with whether callers should use it.
+/// All registered instances, each with a flag that says whether clients should use it.
 #[derive(Debug, Default)]
 struct Registered {
     instances: Vec<(Arc<Instance>, bool)>,
-    /// Another one if anything of it changes.
+    /// Changes whenever any of the instances changes.
     digest: u64,
     is_partial: bool,
 }
@@ -86,7 +88,7 @@ impl Bridge {
         }
     }
 
-    /// Waits for the lock, and bridges while it is held.
+    /// Waits for the lock, and runs the bridge while the lock is held.
     async fn serve(&mut self) -> Result<Infallible, Error> {
         let client = Client::builder(&self.servers).session_timeout(SESSION).connect().await?;
         let lock = client.leadership(&self.lock).owner(self.name.clone());
@@ -104,7 +106,8 @@ impl Bridge {
         }
     }
 
-    /// While another agent bridges, this one gives up what it has registered before.
+    /// While another agent runs the bridge, withdraws the imports that this agent registered
+    /// earlier.
     async fn stand_by(&self) -> Infallible {
         loop {
             self.host.with_registry(|registry, now, out| {
@@ -122,13 +125,15 @@ impl Bridge {
             let registered = self.host.with_registry(|registry, _, _| registered(registry));
             let mut plan = self.plan(changes.nodes(), &registered);
             if registered.is_partial {
-                // An agent that knows a part only must not take the rest from the ensemble.
+                // An agent with a partial view must not delete the znodes of instances that it does
+                // not know.
                 plan.writes.retain(|write| !matches!(write, Write::Delete(_)));
             }
             let mut wrong = self.import(&plan);
             wrong.extend(write(guard, &plan.writes).await);
             self.tell(wrong);
-            // However much there is to compare, most of the time is left for other work.
+            // Sleep ten times as long as the pass took, so that a large comparison leaves most of
+            // the time for other work.
             tokio::time::sleep(PACE.max(begin.elapsed() * 10)).await;
             tokio::select! {
                 _ = changes.next() => {}
@@ -144,7 +149,8 @@ impl Bridge {
         plan(&self.target, nodes, &instances)
     }
 
-    /// Registers what the ensemble has. Returns what is wrong with some of it.
+    /// Registers the instances found in the ensemble. Returns a message for each one that is
+    /// invalid or rejected.
     fn import(&self, plan: &Plan) -> Vec<String> {
         let wrong = plan.unreadable.iter().map(|(path, why)| format!("{path}: {why}"));
         let mut wrong: Vec<String> = wrong.collect();
@@ -155,7 +161,7 @@ impl Bridge {
         wrong
     }
 
-    /// Logs what is wrong, once.
+    /// Logs the problems that the previous pass did not have.
     fn tell(&mut self, wrong: Vec<String>) {
         let wrong: BTreeSet<String> = wrong.into_iter().collect();
         for why in wrong.difference(&self.told) {
@@ -164,7 +170,7 @@ impl Bridge {
         self.told = wrong;
     }
 
-    /// Ends when the registry has something else, or after some time.
+    /// Completes when the registered instances change, or after [`LOOK_AGAIN`].
     async fn registry_changes(&self, since: u64) {
         let look = |registry: &mut Registry, is_over: bool| {
             if is_over || registered(registry).digest != since {
@@ -191,15 +197,15 @@ fn registered(registry: &mut Registry) -> Registered {
     registered
 }
 
-/// Changes the ensemble, as long as the lock is held. Returns what it does not take. What fails for
-/// another reason is planned again.
+/// Applies writes to the ensemble, provided that the lock is still held. Returns a message for each
+/// rejected write. Writes that fail for another reason are planned again in the next pass.
 async fn write(guard: &Guard, writes: &[Write]) -> Vec<String> {
     let mut wrong = Vec::new();
     for together in writes.chunks(TOGETHER_MAX) {
         if refusal(send(guard, together).await).is_none() {
             continue;
         }
-        // One of them was refused, and so all were.
+        // One rejected write aborted the whole transaction, so retry the writes one by one.
         for write in together {
             let error = refusal(send(guard, std::slice::from_ref(write)).await);
             if let Some(error) = error.filter(|error| !is_done(error)) {
@@ -210,7 +216,7 @@ async fn write(guard: &Guard, writes: &[Write]) -> Vec<String> {
     wrong
 }
 
-/// Why the ensemble does not take something.
+/// The error, if the ensemble rejected the request itself.
 fn refusal(sent: Result<(), Error>) -> Option<Error> {
     let error = sent.err()?;
     let is_refusal =
@@ -218,7 +224,8 @@ fn refusal(sent: Result<(), Error>) -> Option<Error> {
     is_refusal.then_some(error)
 }
 
-/// Whether a write was refused because it is done: the cache has not seen that yet.
+/// Whether a write was rejected because it has already been applied, which the cache has not seen
+/// yet.
 fn is_done(error: &Error) -> bool {
     let Error::Transaction { error, .. } = error else { return false };
     matches!(**error, Error::NodeExists | Error::NoNode)
@@ -233,14 +240,14 @@ async fn send(guard: &Guard, writes: &[Write]) -> Result<(), Error> {
     guard.write(transaction).await.map(drop)
 }
 
-/// Where agents have their nodes, if the ensemble is named without a folder.
+/// The parent of the agents' own znodes if the connect string has no path.
 const FOLDER: &str = "quorate";
-/// After this time without a word of the agent that bridges, another one does.
+/// The session timeout. If the bridging agent is silent for this long, another agent takes over.
 const SESSION: Duration = Duration::from_secs(15);
 const PAUSE: Duration = Duration::from_secs(5);
-/// Between two looks at both sides at least. What changes meanwhile is done together.
+/// The minimum time between two passes. Changes in the meantime are handled together.
 const PACE: Duration = Duration::from_millis(100);
-/// Time alone changes something, too: instances that are gone are forgotten.
+/// The interval of passes when nothing changes. They are needed because vanished instances expire.
 const LOOK_AGAIN: Duration = Duration::from_secs(10);
-/// Changes in one transaction: far less than servers take.
+/// Writes per transaction, far below the servers' limit.
 const TOGETHER_MAX: usize = 100;

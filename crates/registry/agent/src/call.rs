@@ -1,7 +1,7 @@
-//! Questions between agents: one connection each, with one frame in each direction.
+//! Requests between agents over TCP: one connection per request, with one frame in each direction.
 //!
 //! ```text
-//! | length of the message 3 | kind 1 | the message, sealed |      little-endian
+//! | length of the message 3 | kind 1 | the message, encrypted |   little-endian
 //! ```
 
 use bytes::Bytes;
@@ -14,11 +14,11 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout, timeout_at};
 
-/// For which part of an agent a question is.
+/// The component of an agent that a request is addressed to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
     Gossip = 0,
-    /// For the parts above the gossip: [`crate::letters`].
+    /// A request for the components above gossip: see [`crate::letters`].
     Letter = 1,
 }
 
@@ -31,10 +31,10 @@ impl Kind {
     }
 }
 
-/// Asks another agent, and waits for its answer.
+/// Sends a request to another agent and waits for the response.
 ///
 /// # Errors
-/// What kind of silence there was. It says what has become of the other one.
+/// How the request failed, which indicates the state of the other agent.
 pub(crate) async fn ask(
     to: SocketAddr,
     kind: Kind,
@@ -43,7 +43,7 @@ pub(crate) async fn ask(
     keys: &Keyring,
 ) -> Result<Bytes, Silence> {
     let end = Instant::now() + within;
-    // An answer may take long, and a connection must not.
+    // The response may take long, but connecting must be quick.
     let mut stream = match timeout(within.min(CONNECT_MAX), TcpStream::connect(to)).await {
         Ok(Ok(stream)) => stream,
         Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused => {
@@ -61,7 +61,7 @@ pub(crate) async fn ask(
     answer.map(Bytes::from).ok_or(Silence::Stalled)
 }
 
-/// A question that has come, and its connection.
+/// A received request and its connection.
 pub(crate) struct Asked {
     stream: TcpStream,
     sealed: Vec<u8>,
@@ -70,17 +70,18 @@ pub(crate) struct Asked {
 }
 
 impl Asked {
-    /// Reads the question of a new connection; `None` if it is a stranger's, or does not come.
+    /// Reads the request of a new connection. `None` if it cannot be decrypted or does not arrive
+    /// in time.
     pub(crate) async fn read(mut stream: TcpStream, keys: &Keyring) -> Option<Asked> {
         let (kind, sealed) = timeout(PATIENCE, read(&mut stream)).await.ok()?.ok()?;
         let question = keys.open(kind.purpose(), &sealed)?.into();
         Some(Asked { stream, sealed, kind, question })
     }
 
-    /// Sends the answer.
+    /// Sends the response.
     pub(crate) async fn answer(mut self, answer: &[u8], keys: &Keyring) {
         let answer = keys.seal(Purpose::Answer(&self.sealed), answer);
-        // One that has gone will ask again.
+        // If the requester has disconnected, it will retry.
         let _ = timeout(PATIENCE, write(&mut self.stream, self.kind, &answer)).await;
     }
 }
@@ -96,7 +97,7 @@ async fn write(stream: &mut TcpStream, kind: Kind, message: &[u8]) -> io::Result
     stream.write_all(&frame).await
 }
 
-/// Reads a frame. Its memory grows with what comes, not with what the length claims.
+/// Reads a frame. The buffer grows with the bytes received, not with the declared length.
 async fn read(stream: &mut TcpStream) -> io::Result<(Kind, Vec<u8>)> {
     let head = stream.read_u32_le().await?;
     let kind = match head >> 24 {
@@ -114,9 +115,9 @@ async fn read(stream: &mut TcpStream) -> io::Result<(Kind, Vec<u8>)> {
     }
 }
 
-/// The longest frame, in bytes: several times what an agent puts into an answer.
+/// The maximum frame length, in bytes: several times the largest response of an agent.
 const FRAME_MAX: u32 = (1 << 24) - 1;
-/// How long an agent waits for a connection: it includes a second try of the system.
+/// The connect timeout. It allows for a second attempt by the operating system.
 const CONNECT_MAX: Duration = Duration::from_secs(3);
-/// How long an agent waits for a question, and for its answer to be taken.
+/// The timeout for reading a request, and for writing its response.
 const PATIENCE: Duration = Duration::from_secs(10);

@@ -1,7 +1,8 @@
-//! The way to other data centres.
+//! Forwards requests to other datacenters.
 //!
-//! One or a few agents of each data centre take part in a wide pool, which gossips at its own, slower
-//! pace. They carry questions to each other. All other agents hand theirs to one of these.
+//! One or a few agents of each datacenter join the WAN pool, which gossips at its own, slower pace.
+//! These gateways forward requests to each other. All other agents send their cross-datacenter
+//! requests to a local gateway.
 
 use crate::host::Host;
 use crate::letters::{Letter, Query, Request, Wish};
@@ -16,20 +17,20 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use swim::{Seen, State};
 
-/// The data centres, as one agent reaches them.
+/// One agent's routes to all datacenters.
 #[derive(Clone, Debug)]
 pub(crate) struct Centres {
-    /// The name of its own.
+    /// The name of the local datacenter.
     pub(crate) own: Arc<str>,
-    /// Among the agents of its own.
+    /// This agent in the LAN pool.
     pub(crate) site: Host,
-    /// In the wide pool, if it takes part.
+    /// This agent in the WAN pool, if it is a member.
     pub(crate) wide: Option<Host>,
-    /// The next question takes another way.
+    /// The round-robin counter that spreads requests over the gateways.
     turn: Arc<AtomicUsize>,
 }
 
-/// An answer over HTTP, on its way back.
+/// An HTTP response, encoded for its return to the forwarding agent.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Told {
     #[n(0)]
@@ -45,7 +46,7 @@ impl Centres {
         Centres { own: own.into(), site, wide, turn: Arc::default() }
     }
 
-    /// The names of all others, if this agent knows them itself.
+    /// The names of the other datacenters. Empty unless this agent is in the WAN pool.
     pub(crate) fn others(&self) -> BTreeSet<String> {
         let Some(wide) = &self.wide else { return BTreeSet::new() };
         let mut names: BTreeSet<String> = wide.with_members(|swim| {
@@ -56,14 +57,15 @@ impl Centres {
         names
     }
 
-    /// Whether some other agent knows more of other data centres, though it may be down.
+    /// Whether this agent depends on a gateway: it is not in the WAN pool, but another local agent
+    /// is, even if that agent is down.
     pub(crate) fn is_behind_others(&self) -> bool {
         let leads = |seen: Seen| seen.state != State::Left && tags(&seen).contains_key(WIDE);
         self.wide.is_none() && self.site.with_members(|swim| swim.members().any(leads))
     }
 
-    /// Has an agent of another data centre answer; one that knows all of them if none is named.
-    /// `None` if there is no way.
+    /// Sends a request to an agent of another datacenter, or to a local gateway if no datacenter is
+    /// named. `None` if no route works.
     pub(crate) async fn ask(
         &self,
         datacenter: Option<&str>,
@@ -80,7 +82,7 @@ impl Centres {
         None
     }
 
-    /// Asks over HTTP what a client has asked here.
+    /// Forwards a client's HTTP request.
     pub(crate) async fn request(
         &self,
         datacenter: Option<&str>,
@@ -90,12 +92,13 @@ impl Centres {
         minicbor::decode::<Told>(&answer).ok().map(Told::answer)
     }
 
-    /// Asks for a name.
+    /// Forwards a DNS query.
     pub(crate) async fn query(&self, datacenter: &str, query: Query) -> Option<Vec<u8>> {
         self.ask(Some(datacenter), Wish::Query(query), PATIENCE).await
     }
 
-    /// The agents that lead to a data centre.
+    /// The addresses of the live agents that are the next hop to a datacenter, in round-robin
+    /// order.
     fn ways(&self, datacenter: Option<&str>) -> Vec<SocketAddr> {
         let leads = |seen: &Seen| match (&self.wide, datacenter) {
             (Some(_), Some(datacenter)) => {
@@ -137,16 +140,16 @@ impl Told {
     }
 }
 
-/// What a member says of itself.
+/// The tags that a member advertises.
 pub(crate) fn tags(seen: &Seen) -> BTreeMap<String, String> {
     minicbor::decode(&seen.record.meta).unwrap_or_default()
 }
 
-/// The tag with the data centre of a member of the wide pool.
+/// The tag that holds the datacenter of a WAN pool member.
 pub(crate) const DATACENTER: &str = "dc";
-/// The tag of those who take part in the wide pool, for the others of their data centre.
+/// The tag by which a gateway announces to its own datacenter that it is in the WAN pool.
 pub(crate) const WIDE: &str = "wan";
-/// The headers that an answer keeps on its way between data centres.
+/// The response headers that are preserved between datacenters.
 const HEADERS: [&str; 14] = [
     "Content-Type",
     "Allow",
@@ -163,10 +166,10 @@ const HEADERS: [&str; 14] = [
     "X-Quorate-Partial",
     "X-Quorate-Age",
 ];
-/// So many agents are asked before a data centre counts as out of reach.
+/// How many agents are tried before a datacenter counts as unreachable.
 const WAYS_MAX: usize = 3;
-/// An agent answers a client of another data centre after this time at the latest, though nothing
-/// has changed. The client asks again, and so hears soon of a line that has broken.
+/// The longest wait of a blocking query from another datacenter. The client then repeats the query,
+/// and so detects a broken link soon.
 pub(crate) const WAIT_MAX: Duration = Duration::from_secs(55);
-/// How long the way there and back may take.
+/// The time allowed for the round trip.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(5);

@@ -1,4 +1,4 @@
-//! Runs the health checks of this host, and tells the registry what they find.
+//! Runs the health checks of this host and reports their results to the registry.
 
 use crate::clock::{Clock, wall_time};
 use crate::host::Host;
@@ -15,7 +15,7 @@ use tokio::runtime::Handle;
 use tokio::sync::Notify;
 use tokio::task::AbortHandle;
 
-/// The checks of an agent.
+/// The health check runner of an agent.
 #[derive(Clone, Debug)]
 pub(crate) struct Checker(Arc<Shared>);
 
@@ -27,18 +27,18 @@ struct Shared {
     trust: Trust,
     runtime: Handle,
     running: Mutex<BTreeMap<RunId, AbortHandle>>,
-    /// What aliases follow, each in a task of its own.
+    /// The subjects that alias checks follow, each in its own task.
     followed: Mutex<BTreeSet<Subject>>,
-    /// What callers have defined, by id: it goes on after a restart.
+    /// The checks that API clients have defined, by id. They are resumed after a restart.
     defined: Mutex<BTreeMap<String, Definition>>,
-    /// `defined` has changed since it was saved.
+    /// Signals that `defined` has changed since it was last saved.
     changed: Notify,
-    /// Whether the operator has programs run.
+    /// Whether the operator has enabled script checks.
     runs_programs: bool,
 }
 
 impl Checker {
-    /// No checks yet. Call it inside the runtime that is to run them.
+    /// Starts the runner without any checks. Call it inside the runtime that will run the checks.
     pub(crate) fn start(host: Host, trust: Trust, rng: Rng, runs_programs: bool) -> Checker {
         let checker = Checker(Arc::new(Shared {
             host,
@@ -57,8 +57,9 @@ impl Checker {
         checker
     }
 
-    /// Goes on with the checks that were there before a restart, unless they are defined again by
-    /// now. A check whose definition was lost must not go on to say that all is well.
+    /// Resumes the checks saved before a restart, except those that have already been defined
+    /// again. A check whose definition was lost becomes critical, so that it does not keep
+    /// reporting success.
     pub(crate) fn resume(&self) {
         for definition in self.0.host.saved_checks() {
             let id = definition.id.clone();
@@ -84,13 +85,13 @@ impl Checker {
         }
     }
 
-    /// Has what callers have defined written down.
+    /// Changes the client-defined checks and triggers a save.
     fn change(&self, change: impl FnOnce(&mut BTreeMap<String, Definition>)) {
         change(&mut self.0.defined.lock().unwrap_or_else(PoisonError::into_inner));
         self.0.changed.notify_one();
     }
 
-    /// Writes down what callers have defined, each time that it has changed.
+    /// Saves the client-defined checks whenever they change.
     async fn keep_saved(self) {
         loop {
             self.0.changed.notified().await;
@@ -107,20 +108,20 @@ impl Checker {
         }
     }
 
-    /// Runs a check no more.
+    /// Stops a check and removes its definition.
     pub(crate) fn remove(&self, id: String) {
         self.change(|defined| drop(defined.remove(&id)));
         self.tell(Input::Removed(id));
     }
 
-    /// Runs a check from now on. Its record must be registered.
+    /// Starts running a check. Its record must already be registered.
     ///
     /// # Errors
-    /// If it can't run, or must not.
+    /// If the check cannot run or is not allowed.
     pub(crate) fn define(&self, definition: Definition, origin: Origin) -> Result<(), Refused> {
         let accepted = Accepted::new(definition.clone(), origin, self.0.runs_programs)?;
         let id = accepted.id.clone();
-        // The operator's are read from their files again.
+        // The operator's checks need no saving: they are read from their files again.
         if origin == Origin::Caller {
             self.change(|defined| drop(defined.insert(id.clone(), definition)));
         }
@@ -131,7 +132,7 @@ impl Checker {
         {
             self.0.runtime.spawn(self.clone().follow(subject));
         }
-        // One that was there before keeps what it has found; its new record does not know that.
+        // A redefined check keeps its last result, which its new record does not have yet.
         let finding = self.0.checks().finding(&id).cloned();
         if let Some(finding) = finding {
             self.found(&id, &finding);
@@ -139,7 +140,7 @@ impl Checker {
         Ok(())
     }
 
-    /// Gives the machine a fact, and performs what it commands.
+    /// Feeds an input to the state machine and performs the resulting commands.
     pub(crate) fn tell(&self, input: Input) {
         let mut out = Vec::new();
         let deadline = {
@@ -188,19 +189,20 @@ impl Checker {
         }
     }
 
-    /// Takes an instance out of the registry, and stops its checks.
+    /// Deregisters an instance and stops its checks.
     fn deregister(&self, service: &str) {
         let checks = self.0.host.with_registry(|registry, now, out| {
             let checks = checks_of(registry, service);
             let key = Key::Service(registry.name().to_owned(), service.to_owned());
-            // A caller may have done so a moment ago.
+            // A client may have just deregistered the instance.
             let _ = registry.deregister(now, &key, out);
             checks
         });
         checks.into_iter().for_each(|check| self.remove(check));
     }
 
-    /// Tells the checks how something is, at each change, for as long as one of them follows it.
+    /// Reports each change in a subject's health to the checks, for as long as an alias check
+    /// follows that subject.
     async fn follow(self, subject: Subject) {
         let mut last = None;
         loop {
@@ -247,7 +249,7 @@ impl Shared {
     }
 }
 
-/// The ids of an instance's checks, as far as this agent has registered them.
+/// The ids of the checks that this agent has registered for an instance.
 fn checks_of(registry: &Registry, service: &str) -> Vec<String> {
     let check = |(key, value)| match (key, value) {
         (Key::Check(_, id), Value::Check(check)) if check.service.as_deref() == Some(service) => {
@@ -258,7 +260,7 @@ fn checks_of(registry: &Registry, service: &str) -> Vec<String> {
     registry.all_own().filter_map(check).collect()
 }
 
-/// How a host or an instance on it is.
+/// The current health of a host, or of an instance on it.
 fn look(registry: &mut Registry, node: &str, service: Option<&str>) -> Option<Finding> {
     let host = registry.node(node).1?;
     let status = match service {
@@ -274,5 +276,5 @@ fn look(registry: &mut Registry, node: &str, service: Option<&str>) -> Option<Fi
     Some(Finding { status, output })
 }
 
-/// How often an alias looks whether it is still wanted, if nothing changes.
+/// How often the task of an alias verifies that it is still needed when nothing changes.
 const LOOK_AGAIN: Duration = Duration::from_secs(60);

@@ -1,15 +1,15 @@
-//! The time of a machine, and its alarm.
+//! The clock and the timer of a state machine.
 
 use base::{Time, WallTime};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 use tokio::sync::Notify;
 
-/// A clock that one task sleeps by, while others may want it to wake earlier.
+/// A clock on which one task sleeps, while other tasks can move its wake-up earlier.
 #[derive(Debug)]
 pub(crate) struct Clock {
     origin: Instant,
-    /// When the task will wake; `None` if any wish is to wake it.
+    /// When the task will wake. `None` if any new deadline must wake it.
     alarm: Mutex<Option<Time>>,
     sooner: Notify,
 }
@@ -23,7 +23,8 @@ impl Clock {
         Time(u64::try_from(self.origin.elapsed().as_nanos()).unwrap_or(u64::MAX))
     }
 
-    /// The machine wants to be woken then.
+    /// Reports the state machine's current deadline, and wakes the task if that is earlier than its
+    /// alarm.
     pub(crate) fn wants(&self, deadline: Option<Time>) {
         let alarm = *self.alarm.lock().unwrap_or_else(PoisonError::into_inner);
         if deadline.is_some_and(|deadline| alarm.is_none_or(|alarm| deadline < alarm)) {
@@ -31,10 +32,11 @@ impl Clock {
         }
     }
 
-    /// Sleeps until the deadline that it is told, or until the machine wants to be woken earlier.
+    /// Sleeps until the time that `deadline` returns, or until an earlier deadline is reported.
     pub(crate) async fn sleep(&self, deadline: impl FnOnce() -> Option<Time>) {
         let set = |alarm| *self.alarm.lock().unwrap_or_else(PoisonError::into_inner) = alarm;
-        // From here on every wish counts, also one that comes while the deadline is read.
+        // From here on every reported deadline wakes the task, even one reported while `deadline`
+        // runs.
         set(None);
         let deadline = deadline();
         set(deadline);
@@ -49,7 +51,7 @@ impl Clock {
     }
 }
 
-/// A time as Go prints it, such as `2026-12-24 08:15:50 +0000 UTC`.
+/// Formats a time as Go does, such as `2026-12-24 08:15:50 +0000 UTC`.
 ///
 /// Source: Hinnant, "chrono-compatible low-level date algorithms", 2013. Years begin in March, so
 /// that the leap day is the last.

@@ -1,9 +1,10 @@
-//! Services and checks that an operator defines in files, in the form of Consul's:
+//! Services and checks that an operator defines in files, in Consul's format:
 //!
 //! ```json
 //! {"service": {"name": "shop", "port": 8080, "check": {"http": "http://localhost:8080/ok", "interval": "10s"}}}
 //! ```
-//! Each becomes the request by which a client would register it, so both have the same fields.
+//! Each definition becomes the request that a client would send to register it, so files and the
+//! API accept the same fields.
 
 use crate::start::StartError;
 use serde_json::{Map, Value};
@@ -14,11 +15,11 @@ use std::path::Path;
 pub(crate) struct Registration {
     /// The endpoint.
     pub(crate) target: &'static str,
-    /// What is sent there.
+    /// The JSON body of the request.
     pub(crate) body: String,
 }
 
-/// Reads a file.
+/// Reads a definition file.
 pub(crate) fn read(path: &Path) -> Result<Vec<Registration>, StartError> {
     let failed = |text: String| StartError::Definition(path.display().to_string(), text);
     let text = std::fs::read_to_string(path).map_err(|error| failed(error.to_string()))?;
@@ -26,7 +27,7 @@ pub(crate) fn read(path: &Path) -> Result<Vec<Registration>, StartError> {
 }
 
 fn parse(text: &str) -> Result<Vec<Registration>, String> {
-    // Editors on Windows begin files with a mark that JSON does not know.
+    // Windows editors start files with a byte order mark, which is not valid JSON.
     let text = text.trim_start_matches('\u{feff}');
     let all: Map<String, Value> = serde_json::from_str(text).map_err(|error| error.to_string())?;
     let mut found = Vec::new();

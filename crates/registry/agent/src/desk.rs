@@ -1,4 +1,4 @@
-//! Answers the letters of other agents.
+//! Dispatches requests from other agents to the components that handle them.
 
 use crate::centres::{self, Centres, Told};
 use crate::face::Face;
@@ -9,7 +9,7 @@ use dns::Transport;
 use minicbor::Encode;
 use tokio::sync::mpsc;
 
-/// The parts of an agent that answer letters.
+/// The components of an agent that handle requests from other agents.
 #[derive(Clone, Debug)]
 pub(crate) struct Desk {
     pub(crate) centres: Centres,
@@ -18,7 +18,7 @@ pub(crate) struct Desk {
 }
 
 impl Desk {
-    /// Answers letters from now on. Call it inside the runtime that is to do it.
+    /// Starts serving requests. Call it inside the runtime that will serve them.
     pub(crate) fn open(&self) {
         let Centres { site, wide, .. } = &self.centres;
         for (host, is_from_afar) in [(Some(site), false), (wide.as_ref(), true)] {
@@ -33,7 +33,7 @@ impl Desk {
             let desk = self.clone();
             tokio::spawn(async move {
                 if let Some(told) = desk.answer(letter, is_from_afar).await {
-                    let _ = answer.send(told); // its sender may have gone
+                    let _ = answer.send(told); // the requester may have left
                 }
             });
         }
@@ -42,7 +42,7 @@ impl Desk {
     async fn answer(&self, letter: Letter, is_from_afar: bool) -> Option<Vec<u8>> {
         let Letter { datacenter, wish } = letter;
         if let Some(datacenter) = datacenter.filter(|name| **name != *self.centres.own) {
-            // A letter leaves its data centre once, so none goes in circles.
+            // A request leaves its datacenter at most once, which prevents loops.
             let can_leave = !is_from_afar && self.centres.wide.is_some();
             let within = centres::WAIT_MAX + centres::PATIENCE;
             return if can_leave {

@@ -1,6 +1,8 @@
-//! Consul's keys, sessions and locks, kept in an ensemble. What they are there is `keys`' to say.
+//! Stores Consul's keys, sessions and locks in an ensemble. [`consul::kv`] defines how they map to
+//! znodes.
 //!
-//! The agent has one session with the ensemble, and all sessions of its clients end with it.
+//! The agent has one ZooKeeper session with the ensemble. When that session ends, so do all Consul
+//! sessions of the agent's clients.
 
 mod janitor;
 mod operations;
@@ -17,25 +19,25 @@ use std::time::Duration;
 use tokio::sync::Semaphore;
 use trouble::Trouble;
 
-/// An agent's way to the ensemble.
+/// An agent's connection to the ensemble.
 #[derive(Clone, Debug)]
 pub(crate) struct Ensemble(Arc<Shared>);
 
 #[derive(Debug)]
 struct Shared {
-    /// As `HOST:PORT,…`.
+    /// The servers, as `HOST:PORT,…`.
     servers: String,
     layout: Layout,
-    /// It knows the checks that sessions depend on.
+    /// Provides the health checks that sessions depend on.
     host: Host,
     link: Mutex<Link>,
-    /// For answers that may take much memory.
+    /// Limits the concurrent responses that may need much memory.
     large: Semaphore,
 }
 
 #[derive(Debug)]
 enum Link {
-    /// There was no reason to connect yet.
+    /// No connection has been needed yet.
     None,
     Open(Client),
     /// The agent has left.
@@ -43,8 +45,8 @@ enum Link {
 }
 
 impl Ensemble {
-    /// Connects to the ensemble of this name, `HOST:PORT,…/FOLDER`, for as long as the agent runs.
-    /// Call it inside the runtime that is to do that.
+    /// Connects to the ensemble with the connect string `HOST:PORT,…/PATH`, for as long as the
+    /// agent runs. Call it inside the runtime that will drive the connection.
     pub(crate) fn start(name: &str, host: Host) -> Result<Ensemble, StartError> {
         let failed = |error| StartError::Ensemble(name.to_owned(), error);
         name.parse::<ConnectString>().map_err(failed)?;
@@ -61,16 +63,17 @@ impl Ensemble {
         Ok(ensemble)
     }
 
-    /// Ends the sessions of this agent's clients at once, since others may wait for their locks.
+    /// Ends the sessions of this agent's clients at once, since other clients may be waiting for
+    /// their locks.
     pub(crate) async fn close(&self) {
         let link = std::mem::replace(&mut *self.link(), Link::Closed);
         if let Link::Open(client) = link {
-            // Without a server nobody can be told: then they end by themselves.
+            // If no server is reachable, the sessions expire by timeout instead.
             let _ = tokio::time::timeout(CONNECT_MAX, client.close()).await;
         }
     }
 
-    /// Does what a client wants.
+    /// Executes a client's request.
     pub(crate) async fn answer(&self, stored: &Stored) -> Answer {
         let done = self.serve(stored).await;
         done.unwrap_or_else(|trouble| trouble.answer(&self.0.servers))
@@ -112,7 +115,7 @@ impl Ensemble {
         self.0.link.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The present client, or a new one if its session is over.
+    /// The current client, or a new one if the session has ended.
     fn client(&self) -> Result<Client, Trouble> {
         let mut link = self.link();
         match &*link {
@@ -127,7 +130,7 @@ impl Ensemble {
         Ok(client)
     }
 
-    /// A client with a connection. Callers do not wait long for one.
+    /// A connected client. Waits at most [`CONNECT_MAX`] for the connection.
     async fn connected(&self) -> Result<Client, Trouble> {
         let client = self.client()?;
         if !client.status().is_connected() {
@@ -144,18 +147,18 @@ impl Ensemble {
     }
 }
 
-/// Where all nodes are if the operator names no folder.
+/// The parent of all znodes if the connect string has no path.
 const FOLDER: &str = "/consul";
-/// For how long the clients' sessions live on without a connection. An election among the servers
-/// takes less.
+/// How long the clients' sessions survive without a connection. A leader election in the ensemble
+/// takes less time.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(20);
-/// Before the next attempt when something has failed that nobody waits for.
+/// The delay before a failed background operation is retried.
 const PAUSE: Duration = Duration::from_secs(1);
-/// For how long a caller waits for a connection.
+/// How long a request waits for a connection.
 const CONNECT_MAX: Duration = Duration::from_secs(2);
-/// For how long a caller waits for one answer of a server.
+/// How long a request waits for one response from a server.
 const REQUEST_MAX: Duration = Duration::from_secs(5);
-/// The names in one folder take up to this much.
+/// The maximum size of a server's response, which limits the list of a znode's children.
 const ANSWER_MAX_BYTES: usize = 64 << 20;
-/// Callers who get many keys with their values at the same time. Further ones wait.
+/// How many requests may list keys with their values concurrently. Further requests wait.
 const LARGE_ANSWERS_MAX: usize = 4;

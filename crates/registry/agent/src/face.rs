@@ -1,4 +1,4 @@
-//! What callers see over HTTP: Consul's API, and what an agent has beside it.
+//! The agent's HTTP interface: Consul's API plus Quorate's own endpoints.
 
 use crate::centres::{self, Centres};
 use crate::checking::Checker;
@@ -35,20 +35,21 @@ struct Shared {
     host: Host,
     checker: Checker,
     centres: Centres,
-    /// For keys, sessions and locks.
+    /// The storage for keys, sessions and locks, if an ensemble is configured.
     ensemble: Option<Ensemble>,
     http: Mutex<Http>,
-    /// A client has told the agent to leave.
+    /// Signals that a client has asked the agent to leave.
     leaves: Arc<Notify>,
 }
 
-/// What all answers over HTTP share.
+/// The state that all HTTP requests share.
 #[derive(Debug)]
 struct Http {
     cache: Cache,
     site: Site,
-    /// The gossip's counts of changes when the site's members were listed, and the time in periods
-    /// of [`MEASURED_EVERY`]: distances change by themselves.
+    /// When the member lists were last refreshed: the change counters of the LAN and WAN pools, and
+    /// the time in periods of [`MEASURED_EVERY`]. The time is included because round-trip times
+    /// change without a membership event.
     listed: Option<(u64, u64, u64)>,
 }
 
@@ -72,7 +73,7 @@ impl Face {
         self.0.http.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Answers a request, now or when something has changed.
+    /// Handles a request. A blocking query completes after a change or a timeout.
     async fn answer(&self, method: &str, target: &str, body: &[u8]) -> Answer {
         let request = match consul::Request::new(method, target, body) {
             Ok(request) => request,
@@ -88,7 +89,7 @@ impl Face {
         self.answer_here(request, None).await
     }
 
-    /// Answers a client of another data centre.
+    /// Handles a request that was forwarded from another datacenter.
     pub(crate) async fn answer_for_others(&self, request: &letters::Request) -> Answer {
         let letters::Request { method, target, body } = request;
         match consul::Request::new(method, target, body) {
@@ -97,8 +98,8 @@ impl Face {
         }
     }
 
-    /// The data centre that a request is about, if it is another one. The inner `None` stands for any
-    /// agent that knows all of them.
+    /// The datacenter to forward a request to, if it is not the local one. The inner `None` means
+    /// any local gateway, since gateways know all datacenters.
     fn elsewhere<'r>(&self, request: &'r consul::Request<'_>) -> Option<Option<&'r str>> {
         let is_about_all = request.path == DATACENTERS || request.path == KEYRING;
         if is_about_all && self.0.centres.is_behind_others() {
@@ -110,7 +111,8 @@ impl Face {
         (!is_own && !request.path.starts_with(AGENT)).then_some(Some(&**datacenter))
     }
 
-    /// Waits until this agent knows what the client has seen of notes, if it says so.
+    /// If the request has a `seen` token, waits until this agent has the notes that the client has
+    /// already seen.
     async fn catch_up(&self, request: &consul::Request<'_>) -> Result<(), (u16, String)> {
         match noting::seen(request)? {
             Some(seen) => noting::catch_up(&self.0.host, &seen).await,
@@ -118,7 +120,7 @@ impl Face {
         }
     }
 
-    /// Answers with what the agents of this data centre know, after this time at the latest.
+    /// Handles a request in the local datacenter. `within` caps the wait of a blocking query.
     async fn answer_here(
         &self,
         mut request: consul::Request<'_>,
@@ -180,7 +182,7 @@ impl Face {
         }
     }
 
-    /// Answers a request, or takes a place among those who wait for a change.
+    /// Returns the response to a request, or registers the request as waiting for a change.
     fn ask(
         &self,
         request: &consul::Request<'_>,
@@ -199,10 +201,10 @@ impl Face {
         })
     }
 
-    /// Registers what a file defines, as a client would.
+    /// Registers a definition from a file through the API, as a client would.
     ///
     /// # Errors
-    /// The reason, if it is refused.
+    /// The reason, if the definition is rejected.
     pub(crate) async fn register(&self, registration: &Registration) -> Result<(), String> {
         let Registration { target, body } = registration;
         let answer = match consul::Request::new("PUT", target, body.as_bytes()) {
@@ -216,7 +218,8 @@ impl Face {
         if answer.status == 200 { Ok(()) } else { Err(text()) }
     }
 
-    /// Says why the instances of a service are offered, or not. Consul has no such thing.
+    /// Explains why each instance of a service is or is not offered to clients. Consul has no
+    /// equivalent.
     fn explain(&self, service: &str) -> Answer {
         let wall = u64::try_from(wall_time().0).unwrap_or(0);
         let explained = self
@@ -226,7 +229,7 @@ impl Face {
         json(&explained)
     }
 
-    /// Lists the keys of the cluster, or replaces one.
+    /// Lists the cluster's encryption keys, or installs, activates or removes a key.
     async fn rotate(&self, request: &consul::Request<'_>) -> Answer {
         #[derive(Deserialize)]
         #[serde(rename_all = "PascalCase")]
@@ -247,7 +250,7 @@ impl Face {
             (method, _) => return plain(405, &format!("method {method} not allowed")),
         };
         if self.0.centres.is_behind_others() {
-            // With other keys here than there, the data centres would lose each other.
+            // Changing the keys only locally would cut this datacenter off from the others.
             return plain(500, "no agent answers that reaches the other data centres");
         }
         let is_asked = order == Order::List;
@@ -258,7 +261,7 @@ impl Face {
         }
     }
 
-    /// Does what only the host can do.
+    /// Performs the side effects that the API core cannot perform itself.
     fn act(&self, acts: Vec<Act>, by: Origin) -> Result<(), Answer> {
         for act in acts {
             match act {
@@ -292,7 +295,7 @@ impl Face {
         Ok(())
     }
 
-    /// Lists the members anew if the gossip has changed them.
+    /// Refreshes the cached member lists if they are out of date.
     fn list_members(&self) {
         let Centres { site, wide, .. } = &self.0.centres;
         let period = self.0.host.now().0 / MEASURED_EVERY;
@@ -300,8 +303,8 @@ impl Face {
         if self.http().listed == Some(changes) {
             return;
         }
-        // Whoever asks the registry holds the host's lock when it takes this one, so this one must be
-        // open while the host is asked here.
+        // Lock order: registry queries take the host's lock and then the HTTP lock, so the HTTP
+        // lock must not be held while the host is queried here.
         let near = site.with_members(members);
         let far = wide.as_ref().map_or_else(Vec::new, |wide| wide.with_members(members));
         let others = self.0.centres.others().into_iter().collect();
@@ -322,13 +325,13 @@ fn json<T: Serialize>(value: &T) -> Answer {
     Answer { status: 200, headers, body: body.into() }
 }
 
-/// An answer in plain text.
+/// A plain text response.
 fn plain(status: u16, text: &str) -> Answer {
     let headers = vec![(CONTENT_TYPE, "text/plain; charset=utf-8".into())];
     Answer { status, headers, body: text.to_owned().into() }
 }
 
-/// Reads of services are simple, and make up most of what an agent is asked.
+/// The fast path for service reads, which are simple and make up most of an agent's requests.
 impl Express for Face {
     fn answer(&self, target: &str, reply: &mut web::Reply) -> bool {
         if !SIMPLE.iter().any(|start| target.starts_with(start)) {
@@ -340,7 +343,7 @@ impl Express for Face {
             return false;
         }
         match self.ask(&request, &mut Vec::new()) {
-            // A long one is better sent from where it lies.
+            // A large response is better sent from the cache without a copy.
             Ok(answer) if answer.body.len() <= COPIED_MAX => {
                 let headers = answer.headers.iter().map(|(name, value)| (*name, &**value));
                 reply.add(answer.status, headers, &answer.body);
@@ -351,12 +354,12 @@ impl Express for Face {
     }
 }
 
-/// One request over HTTP.
+/// Serves one HTTP request.
 async fn serve(State(face): State<Face>, request: Request) -> Response {
     let (parts, body) = request.into_parts();
     let target = parts.uri.path_and_query().map_or("/", |target| target.as_str()).to_owned();
     let method = parts.method.clone();
-    // The other parts hold the buffer of the connection, and thousands of callers may wait.
+    // The remaining parts pin the connection's buffer, and thousands of clients may be waiting.
     drop(parts);
     let answer = match web::collect(body, BODY_MAX, SILENCE_MAX).await {
         Ok(body) => face.answer(method.as_str(), &target, &body).await,
@@ -373,7 +376,7 @@ async fn serve(State(face): State<Face>, request: Request) -> Response {
     response
 }
 
-/// How long answers of the members take.
+/// The round-trip time to each member.
 fn distances(swim: &Swim) -> BTreeMap<String, Duration> {
     let me = &swim.me().name;
     let distance = |seen: swim::Seen| {
@@ -408,21 +411,22 @@ fn members(swim: &Swim) -> Vec<Member> {
 }
 
 const CONTENT_TYPE: &str = "Content-Type";
-/// The endpoint of [`Face::explain`]; the name of the service follows.
+/// The endpoint of [`Face::explain`]. The service name follows this prefix.
 const WHY: &str = "/v1/quorate/why/";
-/// Distances are looked up again after this time, in nanoseconds.
+/// The interval at which round-trip times are refreshed, in nanoseconds.
 const MEASURED_EVERY: u64 = 10_000_000_000;
-/// What these paths lead to is answered at once, or waits for a change.
+/// The path prefixes of the fast path. These requests either complete at once or wait for a change.
 const SIMPLE: [&str; 2] = ["/v1/health/", "/v1/catalog/service"];
-/// The longest answer that is copied.
+/// The largest response that the fast path copies, in bytes.
 const COPIED_MAX: usize = 32 << 10;
-/// The keys of the cluster, as Consul has them.
+/// Consul's endpoint for the cluster's encryption keys.
 const KEYRING: &str = "/v1/operator/keyring";
-/// The names of all data centres.
+/// The endpoint that lists all datacenters.
 const DATACENTERS: &str = "/v1/catalog/datacenters";
-/// Everything below is about one agent, whatever data centre a client names.
+/// Endpoints under this prefix always refer to the local agent, whichever datacenter the client
+/// names.
 const AGENT: &str = "/v1/agent/";
-/// The longest body of a request, in bytes: that of a service with all that it may have.
+/// The maximum size of a request body, in bytes. It fits the largest valid service definition.
 const BODY_MAX: usize = 1 << 20;
-/// How long a client may take for the next step.
+/// How long a client may stall while it sends a request body.
 const SILENCE_MAX: Duration = Duration::from_secs(30);

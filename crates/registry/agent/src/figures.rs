@@ -1,4 +1,4 @@
-//! Metrics of an agent, for Prometheus and in the form of Consul's.
+//! The metrics of an agent, in Prometheus format and in Consul's format.
 
 use crate::clock::{go_date, wall_time};
 use crate::host::Host;
@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use std::fmt::Write;
 use swim::State;
 
-/// A figure: its name, what it is for people, whether it only grows, and how much it is.
+/// A metric: its name, its help text, whether it is a counter, and its value.
 struct Figure(&'static str, &'static str, bool, u64);
 
 fn figures(host: &Host) -> [Figure; 11] {
@@ -54,7 +54,7 @@ fn figures(host: &Host) -> [Figure; 11] {
     ]
 }
 
-/// In the text format of Prometheus.
+/// Renders the metrics in the Prometheus text format.
 pub(crate) fn prometheus(host: &Host) -> String {
     let mut text = String::new();
     for Figure(name, help, grows, value) in figures(host) {
@@ -66,7 +66,7 @@ pub(crate) fn prometheus(host: &Host) -> String {
     text
 }
 
-/// In the form of Consul's. Telegraf takes none without a time, and sums.
+/// Renders the metrics in Consul's JSON format. Telegraf requires the timestamp, and uses the sums.
 pub(crate) fn json(host: &Host) -> Value {
     let (mut gauges, mut counters) = (Vec::new(), Vec::new());
     for Figure(name, _, grows, value) in figures(host) {
@@ -86,5 +86,5 @@ pub(crate) fn json(host: &Host) -> Value {
     })
 }
 
-/// The endpoint.
+/// The path of the metrics endpoint.
 pub(crate) const PATH: &str = "/v1/agent/metrics";

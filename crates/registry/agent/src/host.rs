@@ -1,7 +1,7 @@
-//! The sockets, the clock and the threads of an agent.
+//! The sockets, the clock and the tasks of an agent.
 //!
-//! One lock guards the machine, and is never held while something waits. Whoever gives the machine a
-//! fact performs what it commands, right after the lock is open again.
+//! One lock guards the state machine, and is never held while waiting. The task that feeds an input
+//! to the state machine performs the resulting commands right after it releases the lock.
 
 mod saving;
 
@@ -30,7 +30,7 @@ use tokio::net::{TcpStream, UdpSocket};
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, mpsc, oneshot};
 
-/// An agent that runs until it is told to leave.
+/// A running member of a gossip pool, with its registry. It runs until it is asked to leave.
 #[derive(Clone, Debug)]
 pub struct Host(Arc<Shared>);
 
@@ -45,18 +45,18 @@ struct Shared {
     mail: Mail,
     pool: Pool,
     waiters: Waiters,
-    /// Counts the events of the membership.
+    /// Counts membership events.
     changes: AtomicU64,
-    /// Counts what other agents have sent, and what no key has opened of that.
+    /// Counts the messages received. `foreign` counts those that no key could decrypt.
     messages: AtomicU64,
     foreign: AtomicU64,
     gone: Notify,
     store: Option<Store>,
-    /// Up to which version the store has what this agent itself has registered.
+    /// The version up to which this agent's own registrations have been saved.
     own_saved: tokio::sync::Mutex<u64>,
 }
 
-/// Questions of others that this agent has not answered yet.
+/// Requests from other agents that this agent has not responded to yet.
 #[derive(Debug, Default)]
 struct Questions {
     open: BTreeMap<CallId, oneshot::Sender<Bytes>>,
@@ -64,11 +64,11 @@ struct Questions {
 }
 
 impl Host {
-    /// Opens the port for other agents, and joins them. Call it inside the runtime that is to run
+    /// Binds the gossip port and joins the other agents. Call it inside the runtime that will run
     /// the agent.
     ///
     /// # Errors
-    /// If a port, an address or a folder cannot be used.
+    /// If a port, an address or a directory cannot be used.
     pub async fn start(options: &Options) -> Result<Host, StartError> {
         let bind = options.bind;
         let failed = |error| StartError::Bind(bind, error);
@@ -129,7 +129,7 @@ impl Host {
         Ok(())
     }
 
-    /// Asks the registry, or has it take something.
+    /// Runs a closure that reads or modifies the registry.
     pub fn with_registry<T>(
         &self,
         act: impl FnOnce(&mut Registry, Time, &mut Vec<registry::Output>) -> T,
@@ -139,9 +139,9 @@ impl Host {
         })
     }
 
-    /// Asks the registry. If there is no answer yet, `act` says what it waits for and until when, and
-    /// the caller gets a place among those who wait. That happens under one lock, so no change is
-    /// missed.
+    /// Queries the registry once. If there is no result yet, `act` returns the topics to wait for
+    /// and a deadline, and the caller is registered as a waiter. Both happen under one lock, so no
+    /// change is missed.
     pub(crate) fn ask_once<T>(
         &self,
         act: impl FnOnce(
@@ -155,14 +155,15 @@ impl Host {
         })
     }
 
-    /// Waits for a change, but not longer than until then.
+    /// Waits for a change, at most until `until`.
     pub(crate) async fn wait(&self, place: Place<'_>, until: Time) {
         let time = until.since(self.0.clock.now());
         drop(tokio::time::timeout(time, place.changed()).await);
     }
 
-    /// Asks the registry until it has an answer, again whenever one of the topics that `act` names
-    /// has changed. `act` is told when the time is over, and must answer then.
+    /// Queries the registry until `act` returns a result, retrying whenever one of the topics that
+    /// `act` returned changes. After the timeout, `act` is called with `true` and must return a
+    /// result.
     pub async fn ask<T>(
         &self,
         within: Duration,
@@ -180,13 +181,13 @@ impl Host {
         }
     }
 
-    /// What other agents have sent so far.
+    /// The counts of messages received so far.
     pub(crate) fn heard(&self) -> Heard {
         let count = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
         Heard { messages: count(&self.0.messages), foreign: count(&self.0.foreign) }
     }
 
-    /// The time of the machine.
+    /// The current time on the state machine's clock.
     pub(crate) fn now(&self) -> Time {
         self.0.clock.now()
     }
@@ -196,26 +197,26 @@ impl Host {
         self.0.changes.load(Ordering::Acquire)
     }
 
-    /// Looks at who is there.
+    /// Runs a closure that reads the gossip membership.
     pub fn with_members<T>(&self, look: impl FnOnce(&Swim) -> T) -> T {
         look(self.0.member().swim())
     }
 
-    /// Tells the gossip what an operator wants.
+    /// Feeds an input, such as an operator's command, to the gossip protocol.
     pub fn tell(&self, input: Input) {
         self.act(|member, now, out| member.handle(now, input, out));
     }
 
-    /// Leaves the cluster in peace, and ends when the others know.
+    /// Leaves the cluster gracefully. Completes when the other agents have been notified.
     pub async fn leave(&self) {
         self.save().await;
         let gone = self.0.gone.notified();
         self.tell(Input::Leave);
-        // The machine gives up after a second by itself; a host that stalls must end as well.
+        // The state machine times out after a second. This timeout covers a stalled host.
         drop(tokio::time::timeout(FAREWELL_MAX, gone).await);
     }
 
-    /// Gives the machine a fact, and performs its commands.
+    /// Runs a closure on the locked state machine, then performs the resulting commands.
     fn act<T>(&self, act: impl FnOnce(&mut Member, Time, &mut Vec<Output>) -> T) -> T {
         let mut out = Vec::new();
         let (result, deadline) = {
@@ -232,7 +233,7 @@ impl Host {
         match output {
             Output::Datagram { to, bytes } => {
                 let sealed = self.0.keys.seal(Purpose::Datagram, &bytes);
-                // A datagram can always get lost, and the machine copes with that.
+                // Datagrams can always be lost, and the protocol tolerates that.
                 let _ = self.0.datagrams.try_send_to(&sealed, to);
             }
             Output::Ask(question) => {
@@ -241,7 +242,7 @@ impl Host {
             Output::Answer(call, bytes) => {
                 let mut questions = self.0.questions();
                 if let Some(asker) = questions.open.remove(&call) {
-                    let _ = asker.send(bytes); // it may have gone
+                    let _ = asker.send(bytes); // the requester may have left
                 }
             }
             Output::Event(event) => {
@@ -259,7 +260,7 @@ impl Host {
         self.tell(Input::Answered { call, answer });
     }
 
-    /// Wakes the machine when it wants that.
+    /// Wakes the state machine at its deadlines.
     async fn keep_time(self) {
         loop {
             self.0.clock.sleep(|| self.0.member().deadline()).await;
@@ -269,7 +270,7 @@ impl Host {
         }
     }
 
-    /// Hears datagrams: all that have come are handled before the next wait.
+    /// Receives datagrams. All queued datagrams are handled before the next wait.
     async fn hear(self) {
         let mut buffer = vec![0; DATAGRAM_ROOM];
         loop {
@@ -297,14 +298,14 @@ impl Host {
         }
     }
 
-    /// Hears a question of another agent, and answers it.
+    /// Reads a request from another agent and responds to it.
     async fn listen(self, stream: TcpStream, from: SocketAddr) {
         let asked = Asked::read(stream, &self.0.keys).await;
         self.0.count(asked.is_some());
         let Some(asked) = asked else { return };
         match asked.kind {
             Kind::Gossip => self.answer(asked, from).await,
-            // It may wait for long, and must not keep a seat from the gossip.
+            // This request may block for long, and must not occupy a slot that gossip needs.
             Kind::Letter => drop(tokio::spawn(async move {
                 if let Some(answer) = self.0.mail.answer(&asked.question).await {
                     asked.answer(&answer, &self.0.keys).await;
@@ -313,12 +314,12 @@ impl Host {
         }
     }
 
-    /// The letters of other agents, for the one who answers them; `None` if somebody does already.
+    /// Takes the receiver of requests from other agents. `None` if it has already been taken.
     pub(crate) fn letters(&self) -> Option<mpsc::Receiver<Delivery>> {
         self.0.mail.receiver()
     }
 
-    /// Sends a letter to another agent. `None` if that one does not answer it.
+    /// Sends a request to another agent. `None` if that agent does not respond.
     pub(crate) async fn write_to(
         &self,
         to: SocketAddr,
@@ -330,7 +331,7 @@ impl Host {
         answer.ok().map(Vec::from)
     }
 
-    /// Does what an operator wants with this agent's keys. Returns all of them, or why not.
+    /// Applies an operator's command to this agent's keyring. Returns all keys, or the error.
     pub(crate) async fn obey(&self, order: Order) -> Result<Vec<String>, String> {
         let keys = self.0.keys.clone();
         let obeyed = tokio::task::spawn_blocking(move || keys.obey(&order));
@@ -357,7 +358,8 @@ impl Host {
         }
     }
 
-    /// Finds the addresses of other agents. A name that has none yet is looked up again.
+    /// Resolves the addresses of other agents and joins them. Names that do not resolve yet are
+    /// retried.
     pub(crate) async fn join(self, mut names: Vec<String>) {
         while !names.is_empty() {
             let mut seeds = Vec::new();
@@ -387,12 +389,12 @@ impl Host {
     }
 }
 
-/// Messages of other agents.
+/// Counts of the messages received from other agents.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Heard {
-    /// All of them.
+    /// All messages.
     pub(crate) messages: u64,
-    /// Those that no key has opened.
+    /// The messages that no key could decrypt.
     pub(crate) foreign: u64,
 }
 
@@ -411,7 +413,7 @@ impl Shared {
     }
 }
 
-/// Whether an address names a port: `host:1`, `1.2.3.4:1` or `[::1]:1`.
+/// Whether an address includes a port: `host:1`, `1.2.3.4:1` or `[::1]:1`.
 fn has_port(name: &str) -> bool {
     match name.rsplit_once(':') {
         Some((host, port)) => {
@@ -438,13 +440,13 @@ fn log(event: &Event) {
     }
 }
 
-// The gossip leaves room for the seal of a datagram.
+// Gossip datagrams leave enough space for the encryption overhead.
 const _: () = assert!(keyring::SEAL <= swim::SEAL_MAX);
-/// Room for any datagram that an agent sends.
+/// The size of the receive buffer, which fits any datagram that an agent sends.
 const DATAGRAM_ROOM: usize = 2048;
-/// Questions of others that are answered at the same time. Further ones wait.
+/// How many requests from other agents are served concurrently. Further requests wait.
 const QUESTIONS_MAX: usize = 256;
-/// How long the machine may take for an answer.
+/// How long the state machine may take to respond to a request.
 const ANSWER_MAX: Duration = Duration::from_secs(10);
 const LOOK_UP_AGAIN: Duration = Duration::from_secs(5);
 const FAREWELL_MAX: Duration = Duration::from_secs(5);

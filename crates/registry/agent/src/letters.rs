@@ -1,4 +1,4 @@
-//! Letters: what the parts of agents above the gossip ask each other, over a connection each.
+//! Requests between the components of agents above the gossip layer, each on its own connection.
 
 use keyring::Order;
 use minicbor::bytes::ByteVec;
@@ -7,42 +7,44 @@ use registry::{Session, Subject};
 use std::sync::{Mutex, PoisonError};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
-/// A letter on its way to where it is answered.
+/// A request with its destination.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Letter {
-    /// The data centre that it is for; `None` for the one in which it arrives.
+    /// The destination datacenter. `None` for the datacenter of the receiving agent.
     #[n(0)]
     pub(crate) datacenter: Option<String>,
     #[n(1)]
     pub(crate) wish: Wish,
 }
 
-/// What one agent wants of another.
+/// The operation that one agent requests from another.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) enum Wish {
-    /// To carry out an order with its own keys. The answer is a `Result<Vec<String>, String>`.
+    /// Applies a command to the receiver's own keyring. The response is a `Result<Vec<String>,
+    /// String>`.
     #[n(0)]
     Keys(#[n(0)] Order),
-    /// To have all agents of its data centre do that. The answer is a
+    /// Applies a keyring command on all agents of the receiver's datacenter. The response is a
     /// [`Census`](crate::rotation::Census).
     #[n(1)]
     AllKeys(#[n(0)] Order),
-    /// To answer what a client has asked another agent over HTTP. The answer is a
+    /// Handles an HTTP request that a client sent to another agent. The response is a
     /// [`Told`](crate::centres::Told).
     #[n(2)]
     Request(#[n(0)] Request),
-    /// To answer a query of a name, with the message of the answer.
+    /// Resolves a DNS query. The response is the DNS response message.
     #[n(3)]
     Query(#[n(0)] Query),
-    /// To say what it knows of notes about a subject. The answer is a [`Context`](registry::Context).
+    /// Reports which notes about a subject the receiver has seen. The response is a
+    /// [`Context`](registry::Context).
     #[n(4)]
     Seen(#[n(0)] Subject),
-    /// To answer as soon as it knows all of this.
+    /// Responds as soon as the receiver has all notes that this token covers.
     #[n(5)]
     Knows(#[n(0)] Session),
 }
 
-/// A request over HTTP.
+/// A forwarded HTTP request.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Request {
     #[n(0)]
@@ -53,24 +55,24 @@ pub(crate) struct Request {
     pub(crate) body: ByteVec,
 }
 
-/// A query over DNS.
+/// A forwarded DNS query.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Query {
     #[n(0)]
     pub(crate) message: ByteVec,
-    /// Whether there is room for a long answer.
+    /// Whether the client used TCP, which allows a large response.
     #[n(1)]
     pub(crate) is_by_tcp: bool,
 }
 
-/// A letter that has come, and the way back.
+/// A received request and the channel for its response.
 #[derive(Debug)]
 pub(crate) struct Delivery {
     pub(crate) letter: Letter,
     pub(crate) answer: oneshot::Sender<Vec<u8>>,
 }
 
-/// Where the letters of one agent arrive.
+/// The inbox for requests from other agents.
 #[derive(Debug)]
 pub(crate) struct Mail {
     sender: mpsc::Sender<Delivery>,
@@ -84,13 +86,13 @@ impl Mail {
         Mail { sender, receiver: Mutex::new(Some(receiver)), seats: Semaphore::new(LETTERS_MAX) }
     }
 
-    /// The letters, for the one who answers them; `None` if somebody does already.
+    /// Takes the receiver of the requests. `None` if it has already been taken.
     pub(crate) fn receiver(&self) -> Option<mpsc::Receiver<Delivery>> {
         self.receiver.lock().unwrap_or_else(PoisonError::into_inner).take()
     }
 
-    /// Has a letter answered. `None` if nobody does that, or too many wait: then its sender asks
-    /// another agent.
+    /// Passes a request to its handler and returns the response. `None` if no handler responds or
+    /// too many requests are pending. The sender then tries another agent.
     pub(crate) async fn answer(&self, text: &[u8]) -> Option<Vec<u8>> {
         let _seat = self.seats.try_acquire().ok()?;
         let letter = minicbor::decode(text).ok()?;
@@ -100,5 +102,5 @@ impl Mail {
     }
 }
 
-/// Letters that are answered at the same time. Most of them wait for a change.
+/// How many requests are handled concurrently. Most of them are blocking queries.
 const LETTERS_MAX: usize = 1_000;

@@ -1,8 +1,16 @@
-//! An agent of the service registry: one on each host, or a few for all.
+//! An agent of the service registry. Run one on each host, or a few for all hosts.
 //!
-//! [`Member`] is the agent as one machine, which the simulator can run as well. [`Host`] gives it
-//! sockets, a clock and files, and [`Agent`] adds health checks, and what callers see: Consul's HTTP
-//! API and names over DNS.
+//! [`Member`] is the agent as a single state machine, which the simulator can also run. [`Host`]
+//! gives it sockets, a clock and files. [`Agent`] adds health checks and the client interfaces:
+//! Consul's HTTP API and DNS.
+//!
+//! # Invariants
+//!
+//! - The agent never holds the lock of a state machine while it waits.
+//! - The runtime code makes no protocol decisions. It feeds inputs to the gossip, registry, health
+//!   check, API and DNS cores, and performs their commands.
+//!
+//! The [`bridge`] module lists its own invariants.
 
 mod agent;
 pub mod bridge;

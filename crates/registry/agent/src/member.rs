@@ -1,6 +1,7 @@
-//! One agent as one machine: the gossip beneath, the registry on top.
+//! An agent as a single state machine: the registry layered on top of gossip.
 //!
-//! What one of them commands is a fact for the other. What is left is for the host.
+//! The outputs of each layer are inputs to the other. The remaining outputs are commands for the
+//! host.
 
 use base::{Machine, Time};
 use bytes::Bytes;
@@ -21,37 +22,37 @@ pub struct Member {
 pub enum Output {
     /// Sends a datagram.
     Datagram {
-        /// To whom.
+        /// The destination address.
         to: SocketAddr,
-        /// All of it.
+        /// The complete payload.
         bytes: Bytes,
     },
-    /// Connects, asks, and tells by [`swim::Input::Answered`] how that went.
+    /// Connects, sends a request, and reports the result with [`swim::Input::Answered`].
     Ask(Call),
-    /// Answers a question, and closes its connection.
+    /// Responds to a request and closes its connection.
     Answer(CallId, Bytes),
-    /// Who is there has changed.
+    /// The membership has changed.
     Event(Event),
-    /// Answers to callers may be different now.
+    /// The results of client queries on these topics may have changed.
     Changed(Vec<Topic>),
-    /// This agent has left, and the others know it.
+    /// This agent has left, and the other agents have been notified.
     Gone,
 }
 
 impl Member {
-    /// Joins both parts. They must have the same name.
+    /// Combines the two layers. They must have the same agent name.
     #[must_use]
     pub fn new(swim: Swim, registry: Registry) -> Member {
         Member { swim, registry }
     }
 
-    /// Who is there.
+    /// The gossip layer, which tracks the membership.
     #[must_use]
     pub fn swim(&self) -> &Swim {
         &self.swim
     }
 
-    /// Asks the registry, or has it take something. Others hear of that at once.
+    /// Runs a closure that reads or modifies the registry. Changes are gossiped at once.
     pub fn with_registry<T>(
         &mut self,
         now: Time,
@@ -64,7 +65,7 @@ impl Member {
         result
     }
 
-    /// Performs what one part commands the other, until only commands for the host are left.
+    /// Passes outputs between the two layers until only commands for the host remain.
     fn settle(
         &mut self,
         now: Time,
@@ -102,7 +103,7 @@ impl Member {
                     let to = member.record.address;
                     swim::Input::Ask(Call { id: call, to, bytes, within: ANSWER_MAX })
                 }
-                // It was forgotten since its hash came.
+                // The member has been forgotten since its hash arrived.
                 None => {
                     let answer = Err(swim::Silence::Unreachable);
                     return gossip.push(swim::Output::Answered { call, answer });
@@ -113,7 +114,7 @@ impl Member {
     }
 }
 
-/// What the gossip brings, as a fact for the registry; or as a command for the host.
+/// Converts a gossip output into an input for the registry, or appends it to the host's commands.
 fn fact(output: swim::Output, out: &mut Vec<Output>) -> Option<registry::Input> {
     match output {
         swim::Output::Datagram { to, bytes } => out.push(Output::Datagram { to, bytes }),
@@ -171,5 +172,5 @@ impl Machine for Member {
     }
 }
 
-/// How long the registry waits for an answer: it may be large, and the line slow.
+/// How long the registry waits for a response, which may be large and use a slow link.
 const ANSWER_MAX: Duration = Duration::from_secs(10);

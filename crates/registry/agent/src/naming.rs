@@ -1,4 +1,4 @@
-//! Answers queries of names over DNS: by datagrams, and on connections.
+//! Serves DNS over UDP and TCP.
 
 use crate::centres::Centres;
 use crate::host::Host;
@@ -14,7 +14,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpStream, UdpSocket};
 use tokio::sync::Semaphore;
 
-/// The name server of an agent.
+/// The DNS server of an agent.
 #[derive(Clone, Debug)]
 pub(crate) struct Naming(Arc<Shared>);
 
@@ -23,7 +23,7 @@ struct Shared {
     host: Host,
     centres: Centres,
     names: Mutex<NameServer>,
-    /// Queries of datagrams that other data centres answer.
+    /// Limits the UDP queries that are being forwarded to other datacenters.
     away: Arc<Semaphore>,
 }
 
@@ -33,7 +33,7 @@ impl Naming {
         Naming(Arc::new(Shared { host, centres, names: Mutex::new(names), away }))
     }
 
-    /// Opens the port.
+    /// Binds the DNS port and starts serving.
     pub(crate) async fn open(&self, address: SocketAddr) -> Result<SocketAddr, StartError> {
         let failed = |error| StartError::Names(address, error);
         let (datagrams, streams) = ports::open(address).await.map_err(failed)?;
@@ -43,14 +43,14 @@ impl Naming {
         tokio::spawn(ports::accept(streams, CONNECTIONS_MAX, move |stream, _| {
             let naming = naming.clone();
             async move {
-                // The caller has gone, or says nothing any more.
+                // The client has disconnected or timed out.
                 let _ = naming.converse(stream).await;
             }
         }));
         Ok(both)
     }
 
-    /// Answers a query of this data centre. `None` if nobody waits for an answer.
+    /// Resolves a query in the local datacenter. `None` if the message needs no response.
     pub(crate) fn look_up(&self, transport: Transport, query: &[u8]) -> Option<Vec<u8>> {
         self.0.host.with_registry(|registry, _, _| self.names().answer(registry, transport, query))
     }
@@ -59,7 +59,7 @@ impl Naming {
         self.0.names.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Has another data centre answer a query that is about it.
+    /// Forwards a query to the datacenter that it names.
     async fn ask_others(&self, datacenter: &str, by: Transport, query: &[u8]) -> Option<Vec<u8>> {
         let query = Query { message: query.to_vec().into(), is_by_tcp: by == Transport::Tcp };
         self.0.centres.query(datacenter, query).await
@@ -80,7 +80,7 @@ impl Naming {
 
     async fn hear_one(&self, datagrams: &Arc<UdpSocket>, from: SocketAddr, query: &[u8]) {
         let Some(answer) = self.look_up(Transport::Udp, query) else { return };
-        // A caller that hears nothing asks again, so failures to send do not matter.
+        // A client that gets no response retries, so send errors can be ignored.
         if let Some(datacenter) = self.elsewhere(&answer, query)
             && let Ok(seat) = Arc::clone(&self.0.away).try_acquire_owned()
         {
@@ -95,13 +95,14 @@ impl Naming {
         }
     }
 
-    /// The data centre that a query is about, if this agent has refused it for that.
+    /// The other datacenter that a query names, if the local response refused the query for that
+    /// reason.
     fn elsewhere(&self, answer: &[u8], query: &[u8]) -> Option<String> {
         let is_refused = answer.get(3).is_some_and(|flags| flags & RCODE == REFUSED);
         if is_refused { self.names().datacenter(query) } else { None }
     }
 
-    /// Answers the queries of one connection, each with its length before it.
+    /// Serves the length-prefixed queries of one TCP connection.
     async fn converse(self, mut stream: TcpStream) -> io::Result<()> {
         loop {
             let length = tokio::time::timeout(SILENCE_MAX, stream.read_u16()).await??;
@@ -120,14 +121,14 @@ impl Naming {
     }
 }
 
-/// The bits of a header's fourth byte that say what became of a query, and that it was refused.
+/// The mask of the response code in the fourth byte of a header, followed by the code REFUSED.
 const RCODE: u8 = 15;
 const REFUSED: u8 = 5;
-/// The longest query that is read.
+/// The largest UDP query that is read, in bytes.
 const QUERY_MAX: usize = 4096;
-/// How long a client may take for the next step.
+/// The timeout for each read and write on a TCP connection.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
-/// Connections at the same time. Further ones wait.
+/// The maximum number of concurrent connections. Further connections wait.
 const CONNECTIONS_MAX: usize = 256;
-/// Datagrams that wait for another data centre. Further ones are refused.
+/// How many UDP queries may wait for other datacenters. Further queries are refused.
 const AWAY_MAX: usize = 256;

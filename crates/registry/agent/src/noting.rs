@@ -1,7 +1,9 @@
-//! Notes over HTTP: what anybody may say about services and instances, through any agent.
+//! The HTTP endpoint for notes: annotations that any client can attach to services and instances,
+//! through any agent.
 //!
-//! All agents have all notes. A client that wants more than what one agent knows names a number of
-//! agents: a read then includes what so many know, and a write waits until so many have it.
+//! Notes are replicated to all agents. A client that needs stronger consistency than one agent
+//! gives specifies a number of agents. A read then includes the notes of that many agents, and a
+//! write waits until that many agents have it.
 
 use crate::centres::Centres;
 use crate::host::Host;
@@ -14,27 +16,27 @@ use std::time::Duration;
 use swim::State;
 use tokio::task::JoinSet;
 
-/// Why a request is not answered: a status of HTTP, and a text.
+/// Why a request is rejected: an HTTP status and a message.
 type Refusal = (u16, String);
 
-/// What a client asks for.
+/// The parameters of a request.
 struct Asked {
     subject: Subject,
-    /// What it has seen already.
+    /// The versions that the client has already seen.
     seen: Session,
-    /// How many agents are to know the answer.
+    /// How many agents must take part in the read or write.
     agents: usize,
 }
 
-/// Notes, for clients.
+/// The response body of the notes endpoint.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub(crate) struct Told {
-    /// More than one if people have written them without knowledge of each other.
+    /// The current notes. There are several if they were written concurrently.
     notes: Vec<NoteShape>,
-    /// To be given back with a write that replaces them.
+    /// The client passes this token with a write that replaces these notes.
     context: String,
-    /// To be given to other agents, so that none answers with less.
+    /// The client passes this token to other agents, so that none responds with older state.
     seen: String,
 }
 
@@ -55,7 +57,7 @@ struct WeightsShape {
     warning: u16,
 }
 
-/// Answers a request to [`PATH`].
+/// Handles a request to [`PATH`].
 pub(crate) async fn answer(
     centres: &Centres,
     request: &consul::Request<'_>,
@@ -68,7 +70,7 @@ pub(crate) async fn answer(
     }
 }
 
-/// Waits until this agent knows what a client has seen elsewhere.
+/// Waits until this agent has caught up with the versions that a client has seen elsewhere.
 pub(crate) async fn catch_up(host: &Host, seen: &Session) -> Result<(), Refusal> {
     let known = host.ask(BEHIND_MAX, |registry, is_over| match registry.check(seen) {
         Err(Behind(subject)) if !is_over => Err(vec![Topic::Notes(subject)]),
@@ -77,7 +79,7 @@ pub(crate) async fn catch_up(host: &Host, seen: &Session) -> Result<(), Refusal>
     known.await.map_err(|behind| (503, format!("{behind}: ask another one, or again")))
 }
 
-/// What a client has seen, if it says so.
+/// Parses the request's `seen` token, if it has one.
 pub(crate) fn seen(request: &consul::Request<'_>) -> Result<Option<Session>, Refusal> {
     let text = request.query.iter().find(|(name, _)| name == "seen").map(|(_, text)| text);
     text.map(|text| text.parse()).transpose().map_err(|error| (400, format!("?seen: {error}")))
@@ -106,7 +108,7 @@ async fn write(host: &Host, asked: Asked, body: &[u8]) -> Result<Told, Refusal> 
         .map(|weights| Weights { passing: weights.passing, warning: weights.warning });
     let note = Note { weights, is_disabled: wanted.disabled, text: wanted.text };
     let written = host.with_registry(|registry, now, out| {
-        // Who names none means all that this agent would have shown.
+        // Without a context, the write replaces all notes that this agent currently has.
         let context = context.unwrap_or_else(|| registry.notes(&subject).context);
         registry.annotate(now, &subject, note, &context, &mut seen, out)
     });
@@ -131,12 +133,12 @@ fn tell(host: &Host, subject: &Subject, mut seen: Session) -> Told {
     };
     let mut notes: Vec<NoteShape> = notes.into_iter().map(shape).collect();
     if notes == [NoteShape::default()] {
-        notes.clear(); // somebody has taken back what was said
+        notes.clear(); // an empty note means that the notes were withdrawn
     }
     Told { notes, context: context.to_string(), seen: seen.to_string() }
 }
 
-/// Asks others until this agent and enough of them have answered.
+/// Sends a request to other agents until `agents` of them, counting this one, have responded.
 async fn ask_others(host: &Host, agents: usize, wish: &Wish) -> Result<Vec<Vec<u8>>, Refusal> {
     let wanted = agents.saturating_sub(1);
     if wanted == 0 {
@@ -147,7 +149,7 @@ async fn ask_others(host: &Host, agents: usize, wish: &Wish) -> Result<Vec<Vec<u
     let letter = Letter { datacenter: None, wish: wish.clone() };
     let (mut asked, mut answers) = (JoinSet::new(), Vec::new());
     while answers.len() < wanted {
-        // One more than needed is asked, so that a slow one holds nobody up.
+        // Keep one extra request in flight, so that one slow agent does not delay the client.
         while asked.len() <= wanted - answers.len()
             && let Some(address) = others.pop()
         {
@@ -190,7 +192,7 @@ impl Asked {
     }
 }
 
-/// The endpoint.
+/// The path of the notes endpoint.
 pub(crate) const PATH: &str = "/v1/quorate/notes";
-/// How long a client waits for an agent that knows less than it does.
+/// How long a client waits for a lagging agent to catch up.
 const BEHIND_MAX: Duration = Duration::from_secs(5);

@@ -1,4 +1,4 @@
-//! What an operator sets.
+//! The settings that an operator provides.
 
 use crate::centres::DATACENTER;
 use keyring::Keyring;
@@ -9,48 +9,51 @@ use std::path::PathBuf;
 /// The settings of an agent.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// Unique in the data centre.
+    /// The agent's name, unique in the datacenter.
     pub name: String,
-    /// The data centre: only agents of one hear each other.
+    /// The datacenter. Only agents of the same datacenter gossip in one LAN pool.
     pub datacenter: String,
-    /// Which agents hear each other.
+    /// The gossip pool that the agent joins.
     pub pool: Pool,
-    /// To reach other data centres, and be a way to them for the others of this one.
+    /// If set, the agent also joins the WAN pool, and is a gateway to other datacenters for the
+    /// local agents.
     pub wide: Option<Wide>,
-    /// Where it hears other agents, by datagrams and connections alike.
+    /// The gossip address to bind, for both UDP and TCP.
     pub bind: SocketAddr,
-    /// Where others reach it, if that is another address than `bind`'s.
+    /// The address that other agents use to reach this one, if it differs from `bind`.
     pub advertise: Option<IpAddr>,
-    /// Other agents, as `HOST` or `HOST:PORT`.
+    /// The agents to join, as `HOST` or `HOST:PORT`.
     pub join: Vec<String>,
-    /// What its operator says of this host.
+    /// The operator's metadata for this host.
     pub meta: BTreeMap<String, String>,
-    /// For what must survive a restart; `None` to keep nothing.
+    /// The directory for persistent state. `None` persists nothing.
     pub data: Option<PathBuf>,
-    /// The cluster's keys.
+    /// The cluster's encryption keys.
     pub keys: Keyring,
-    /// What other agents are told of this one, beside its address.
+    /// The tags that this agent advertises to other agents along with its address.
     pub tags: BTreeMap<String, String>,
-    /// For the HTTP API; `None` for none.
+    /// The address of the HTTP API. `None` disables it.
     pub http: Option<SocketAddr>,
     /// Whether the HTTP API uses TLS, and who may call it.
     pub protection: web::PortFlags,
-    /// For queries of names; `None` for none.
+    /// The address of the DNS server. `None` disables it.
     pub dns: Option<SocketAddr>,
-    /// Below which all names are.
+    /// The DNS domain under which all names are served.
     pub domain: String,
     /// Files that define services and checks of this host.
     pub services: Vec<PathBuf>,
-    /// Whether these files may have programs run as checks. Callers never may.
+    /// Whether these files may define script checks. API clients never may.
     pub runs_programs: bool,
-    /// Services of the ensemble that are bridged to the registry, and the other way round.
+    /// The service discovery paths in the ensemble that are bridged to the registry, in both
+    /// directions.
     pub bridges: Vec<crate::bridge::Target>,
-    /// An ensemble for what needs a quorum, as ZooKeeper's clients name it: `HOST:PORT,…/FOLDER`.
+    /// The ensemble for features that need a quorum, as a ZooKeeper connect string:
+    /// `HOST:PORT,…/PATH`.
     pub ensemble: Option<String>,
 }
 
 impl Options {
-    /// An agent of this name that talks to others here, and to nobody else.
+    /// The settings of an agent that gossips on `bind`, with HTTP and DNS disabled.
     #[must_use]
     pub fn new(name: &str, bind: SocketAddr) -> Options {
         Options {
@@ -77,27 +80,27 @@ impl Options {
     }
 }
 
-/// Agents that hear each other.
+/// A gossip pool.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Pool {
-    /// Those of one data centre.
+    /// The LAN pool: the agents of one datacenter.
     #[default]
     Site,
-    /// One or a few of each data centre.
+    /// The WAN pool: one or a few agents of each datacenter.
     Wide,
 }
 
-/// How an agent takes part in the pool of all data centres.
+/// An agent's settings for the WAN pool.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Wide {
-    /// The port for agents of other data centres; 0 for any.
+    /// The WAN gossip port. 0 picks any free port.
     pub port: u16,
-    /// Some of these agents, as `HOST` or `HOST:PORT`.
+    /// The WAN pool members to join, as `HOST` or `HOST:PORT`.
     pub join: Vec<String>,
 }
 
 impl Pool {
-    /// The usual port of these agents. They are those of Consul.
+    /// The default gossip port of this pool, the same as in Consul.
     #[must_use]
     pub const fn port(self) -> u16 {
         match self {
@@ -108,7 +111,7 @@ impl Pool {
 }
 
 impl Options {
-    /// The same agent as a member of the pool of all data centres.
+    /// The settings of the same agent as a member of the WAN pool.
     pub(crate) fn in_wide_pool(&self, wide: &Wide) -> Options {
         let name = format!("{}.{}", self.name, self.datacenter);
         let tags = [(DATACENTER.to_owned(), self.datacenter.clone())];

@@ -1,4 +1,4 @@
-//! Ports that take both datagrams and connections.
+//! Ports that serve both UDP and TCP.
 
 use std::io;
 use std::net::SocketAddr;
@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::sync::Semaphore;
 
-/// Opens the same port for both. If the port is 0, any that is free for both will do.
+/// Binds the same port for UDP and TCP. Port 0 picks any port that is free for both.
 pub(crate) async fn open(address: SocketAddr) -> io::Result<(UdpSocket, TcpListener)> {
     let mut tries = if address.port() == 0 { TRIES } else { 1 };
     loop {
@@ -15,14 +15,15 @@ pub(crate) async fn open(address: SocketAddr) -> io::Result<(UdpSocket, TcpListe
         let datagrams = UdpSocket::bind(address).await?;
         match TcpListener::bind(datagrams.local_addr()?).await {
             Ok(streams) => return Ok((datagrams, streams)),
-            // Somebody else has a connection at the port that the system has chosen.
+            // The port that the system chose for UDP is in use for TCP.
             Err(error) if tries > 0 && error.kind() == io::ErrorKind::AddrInUse => {}
             Err(error) => return Err(error),
         }
     }
 }
 
-/// Accepts connections for ever, and serves so many at the same time. Further ones wait.
+/// Accepts connections indefinitely, and serves up to `at_once` concurrently. Further connections
+/// wait.
 pub(crate) async fn accept<F: Future<Output = ()> + Send + 'static>(
     streams: TcpListener,
     at_once: usize,
@@ -47,7 +48,7 @@ pub(crate) async fn accept<F: Future<Output = ()> + Send + 'static>(
     }
 }
 
-/// After an error that would come again at once.
+/// The delay after an error that would otherwise recur immediately.
 pub(crate) const PAUSE: Duration = Duration::from_millis(100);
-/// Each fails once in some thousand times on a usual host.
+/// Attempts to find a free port. On a typical host, one attempt in a few thousand fails.
 const TRIES: u32 = 16;

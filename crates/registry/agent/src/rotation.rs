@@ -1,4 +1,4 @@
-//! Replaces the keys of a cluster: one order for all agents of all data centres.
+//! Key rotation: applies a keyring command on all agents of all datacenters.
 
 use crate::centres::Centres;
 use crate::host::Host;
@@ -12,7 +12,7 @@ use std::time::Duration;
 use swim::State;
 use tokio::task::JoinSet;
 
-/// Which keys the agents of a data centre have, in the form of Consul's.
+/// The keys that the agents of a datacenter have, in Consul's format.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub(crate) struct Census {
@@ -23,25 +23,26 @@ pub(crate) struct Census {
     datacenter: String,
     #[n(2)]
     segment: String,
-    /// Keys, each with how many have it.
+    /// Each key, with the number of agents that have it.
     #[n(3)]
     keys: BTreeMap<String, u32>,
-    /// The same for those that encrypt.
+    /// Each primary key, with the number of agents that encrypt with it.
     #[n(4)]
     primary_keys: BTreeMap<String, u32>,
     #[n(5)]
     num_nodes: u32,
-    /// Who has not done what it should, and why.
+    /// The agents on which the command failed, each with the reason.
     #[n(6)]
     #[serde(skip)]
     failures: Vec<String>,
 }
 
-/// Carries out an order everywhere. An order that would leave agents without a common key is not
-/// even begun.
+/// Applies a keyring command in all datacenters. A command that would leave agents without a common
+/// key is rejected before it starts.
 ///
 /// # Errors
-/// Who has not done it, or why nobody has. All can be done again.
+/// The agents on which the command failed, or the reason why it was rejected. Every command is safe
+/// to retry.
 pub(crate) async fn rotate(centres: &Centres, order: Order) -> Result<Vec<Census>, String> {
     if let Order::Use(key) | Order::Remove(key) = &order {
         let before = everywhere(centres, &Order::List).await?;
@@ -83,7 +84,7 @@ async fn everywhere(centres: &Centres, order: &Order) -> Result<Vec<Census>, Str
     }
 }
 
-/// Carries out an order at all agents of this data centre that live.
+/// Applies a keyring command on all live agents of this datacenter.
 pub(crate) async fn here(centres: &Centres, order: &Order) -> Census {
     let site = &centres.site;
     let mut waiting = site.with_members(|swim| {
@@ -111,7 +112,7 @@ pub(crate) async fn here(centres: &Centres, order: &Order) -> Census {
     census
 }
 
-/// Has an agent obey: this one, or the one at an address.
+/// Applies a keyring command on the agent at `to`, or on this agent if `to` is `None`.
 async fn obey(host: &Host, to: Option<SocketAddr>, order: Order) -> Result<Vec<String>, String> {
     let Some(address) = to else { return host.obey(order).await };
     let letter = Letter { datacenter: None, wish: Wish::Keys(order) };
@@ -135,11 +136,11 @@ impl Census {
     }
 }
 
-/// Agents that are asked at the same time.
+/// How many agents are contacted concurrently.
 const AT_ONCE: usize = 64;
-/// Agents that are named if they have failed.
+/// How many failed agents an error message lists.
 const SHOWN: usize = 5;
-/// How long one agent may take.
+/// The timeout for one agent.
 const AGENT_MAX: Duration = Duration::from_secs(5);
-/// How long the agents of another data centre may take together.
+/// The timeout for all agents of another datacenter together.
 const SITE_MAX: Duration = Duration::from_secs(30);

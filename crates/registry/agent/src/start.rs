@@ -1,4 +1,4 @@
-//! How an agent begins: who it is, where others reach it, and what it knows already.
+//! Agent startup: its identity, its advertised address, and its saved state.
 
 use crate::clock::wall_time;
 use crate::member::Member;
@@ -10,48 +10,48 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 use swim::Swim;
 
-/// Why an agent does not start.
+/// Why an agent failed to start.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
     /// A file with certificates or tokens cannot be used.
     #[error(transparent)]
     Protection(#[from] web::ProtectionError),
-    /// The port for other agents is not free, or the address is not this host's.
+    /// The gossip port is in use, or the address does not belong to this host.
     #[error("cannot hear other agents on {0}: {1}")]
     Bind(SocketAddr, io::Error),
-    /// It hears all addresses, and none of them is the one to give to others.
+    /// The agent binds all interfaces and cannot determine which address to advertise.
     #[error("no address of this host is known that others could reach: name one to advertise")]
     Advertise,
-    /// The port for names is not free, or the address is not this host's.
+    /// The DNS port is in use, or the address does not belong to this host.
     #[error("cannot answer queries of names on {0}: {1}")]
     Names(SocketAddr, io::Error),
-    /// The domain or the data centre cannot be part of a name.
+    /// The domain or the datacenter is not valid in a DNS name.
     #[error("{0}")]
     Unusable(#[from] dns::Unusable),
     /// The port of the HTTP API cannot be used.
     #[error("{0}")]
     Http(#[from] web::OpenError),
-    /// The system gives no threads.
+    /// The operating system cannot start a thread.
     #[error("cannot start a thread: {0}")]
     Threads(io::Error),
-    /// A file does not define services or checks.
+    /// A file of service or check definitions is unreadable or invalid.
     #[error("{0}: {1}")]
     Definition(String, String),
-    /// A bridge leads to an ensemble, and none is named.
+    /// A bridge is configured without an ensemble.
     #[error("the bridge to {0} needs an ensemble: name one")]
     Bridge(crate::bridge::Target),
-    /// The data folder cannot be used.
+    /// The data directory cannot be used.
     #[error("cannot keep data in {0}: {1}")]
     Data(String, io::Error),
-    /// The ensemble is not named as its clients do.
+    /// The ensemble's connect string is invalid.
     #[error("the ensemble {0:?}: {1}")]
     Ensemble(String, quorate_client::ConnectStringError),
-    /// What its operator says of it is beyond a limit.
+    /// The host's description, such as its metadata, exceeds a limit of the registry.
     #[error("{0}")]
     Refused(#[from] registry::Refused),
 }
 
-/// The machine of an agent that starts now, and its folder.
+/// Builds the state machine of a starting agent, and opens its data directory.
 pub(crate) fn machine(
     options: &Options,
     address: SocketAddr,
@@ -80,20 +80,20 @@ pub(crate) fn machine(
     };
     let config = match options.pool {
         Pool::Site => swim::Config::lan(&options.datacenter),
-        // No data centre can have this name.
+        // No datacenter can have this name.
         Pool::Wide => swim::Config::wan("*"),
     };
     Ok((Member::new(Swim::new(config, me, rng, Time::ZERO), registry), store))
 }
 
-/// A generator that nobody can foresee.
+/// A random number generator with an unpredictable seed.
 pub(crate) fn rng() -> Rng {
     let mut seed = [0; 8];
     getrandom::fill(&mut seed).expect("the system has random numbers");
     Rng::new(u64::from_le_bytes(seed))
 }
 
-/// The address from which this host would send to others. Nothing is sent.
+/// The source address that this host would use to reach other hosts. No packet is sent.
 pub(crate) fn own_address(of: IpAddr) -> Option<IpAddr> {
     let (any, far) = if of.is_ipv4() {
         ("0.0.0.0:0", "192.0.2.1:9") // reserved for documentation
@@ -106,12 +106,12 @@ pub(crate) fn own_address(of: IpAddr) -> Option<IpAddr> {
     (!address.is_unspecified()).then_some(address)
 }
 
-/// An id that nobody else has.
+/// A random, unique id.
 pub(crate) fn new_id() -> String {
     uuid(&mut rng())
 }
 
-/// An id in the form of a UUID that stays the same for a name.
+/// An id in UUID format that is derived from a name, and therefore stable.
 pub(crate) fn node_id(name: &str) -> String {
     uuid(&mut Rng::new(name.bytes().fold(0xcbf2_9ce4_8422_2325, |hash: u64, byte| {
         (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3)

@@ -1,7 +1,7 @@
-//! What an agent keeps on disk: the number of its start, and what it knew last.
+//! The files in an agent's data directory: its generation number and its last known state.
 //!
-//! Without these files it works as well. With them it answers at once after a restart, and others
-//! know it again even if its clock went back.
+//! The agent also works without these files. With them it can serve queries immediately after a
+//! restart, and other agents accept the restart even if its clock has moved backward.
 
 use base::WallTime;
 use health::Definition;
@@ -11,22 +11,22 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// A folder of one agent.
+/// The data directory of one agent.
 #[derive(Clone, Debug)]
 pub(crate) struct Store(PathBuf);
 
 impl Store {
-    /// Makes the folder if there is none.
+    /// Opens the directory, creating it if necessary.
     pub(crate) fn open(folder: &Path) -> io::Result<Store> {
         fs::create_dir_all(folder)?;
         Ok(Store(folder.to_owned()))
     }
 
-    /// A number for this start, greater than all before it.
+    /// The generation number of this start, greater than that of all earlier starts.
     pub(crate) fn next_generation(&self, now: WallTime) -> io::Result<u64> {
         let path = self.0.join("generation");
         let last = match fs::read_to_string(&path) {
-            Ok(text) => text.trim().parse().unwrap_or(0), // it was cut: the clock is good enough
+            Ok(text) => text.trim().parse().unwrap_or(0), // truncated: fall back to the clock
             Err(error) if error.kind() == io::ErrorKind::NotFound => 0,
             Err(error) => return Err(error),
         };
@@ -35,7 +35,7 @@ impl Store {
         Ok(next)
     }
 
-    /// What was known at the last start, if it can be read. `name` is this agent's.
+    /// The state saved by the previous run, if it can be read. `name` is this agent's name.
     pub(crate) fn state(&self, name: &str) -> Option<State> {
         let (all, own) = (self.read(STATE, State::decode), self.read(OWN, State::decode));
         match (all, own) {
@@ -47,22 +47,23 @@ impl Store {
         }
     }
 
-    /// Keeps what this agent itself has registered: at once, since nobody else may know it yet.
+    /// Saves this agent's own registrations. This is done immediately, since no other agent may
+    /// have them yet.
     pub(crate) fn save_own(&self, own: &State) -> io::Result<()> {
         self.replace(OWN, &own.encode())
     }
 
-    /// Keeps what is known now.
+    /// Saves the registry's complete state.
     pub(crate) fn save(&self, state: &State) -> io::Result<()> {
         self.replace(STATE, &state.encode())
     }
 
-    /// The checks that callers have defined, if they can be read.
+    /// The checks that clients have defined, if they can be read.
     pub(crate) fn checks(&self) -> Vec<Definition> {
         self.read(CHECKS, |bytes| minicbor::decode(bytes)).unwrap_or_default()
     }
 
-    /// Keeps checks. They are few, and change seldom: all are written each time.
+    /// Saves the checks. They are few and rarely change, so all of them are rewritten each time.
     pub(crate) fn save_checks(&self, checks: &[Definition]) -> io::Result<()> {
         let bytes = minicbor::to_vec(checks).expect("memory never fails");
         self.replace(CHECKS, &bytes)
@@ -72,7 +73,7 @@ impl Store {
         keyring::replace_file(&self.0.join(name), bytes)
     }
 
-    /// A file that can be done without; `None` if there is none that can be used.
+    /// Reads an optional file. `None` if it is missing or unusable.
     fn read<T, E: Display>(
         &self,
         name: &str,
@@ -94,7 +95,7 @@ impl Store {
     }
 }
 
-/// A number for a start by the clock alone.
+/// A generation number derived from the clock alone.
 pub(crate) fn generation(now: WallTime) -> u64 {
     u64::try_from(now.0).unwrap_or(0)
 }

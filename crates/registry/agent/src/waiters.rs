@@ -1,11 +1,11 @@
-//! Callers that wait until something has changed.
+//! Blocking queries that wait for a change in the registry.
 
 use registry::Topic;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use tokio::sync::Notify;
 
-/// Who waits for what.
+/// The waiting queries, by topic.
 #[derive(Debug, Default)]
 pub(crate) struct Waiters(Mutex<Table>);
 
@@ -15,7 +15,7 @@ struct Table {
     last: u64,
 }
 
-/// Somebody's place among the waiters. It is given up when this is dropped.
+/// The registration of one waiting query. Dropping it removes the registration.
 #[derive(Debug)]
 pub(crate) struct Place<'w> {
     waiters: &'w Waiters,
@@ -25,8 +25,8 @@ pub(crate) struct Place<'w> {
 }
 
 impl Waiters {
-    /// Waits for a change of these from now on. To miss none, call it while the registry that was
-    /// asked is still locked.
+    /// Registers a waiter for these topics. To miss no change, call it while the queried registry
+    /// is still locked.
     pub(crate) fn wait(&self, topics: Vec<Topic>) -> Place<'_> {
         let woken = Arc::new(Notify::new());
         let mut table = self.0.lock().unwrap_or_else(PoisonError::into_inner);
@@ -38,7 +38,7 @@ impl Waiters {
         Place { waiters: self, topics, number, woken }
     }
 
-    /// Wakes everybody who waits for one of these.
+    /// Wakes all waiters of any of these topics.
     pub(crate) fn wake(&self, topics: &[Topic]) {
         let table = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         for topic in topics {
@@ -49,7 +49,7 @@ impl Waiters {
 }
 
 impl Place<'_> {
-    /// Ends when one of the topics has changed.
+    /// Completes when one of the topics has changed.
     pub(crate) async fn changed(&self) {
         self.woken.notified().await;
     }

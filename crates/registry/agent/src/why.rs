@@ -1,41 +1,42 @@
-//! Why instances are offered to callers, or not: who says what about each, and since when.
+//! Explains why instances are or are not offered to clients: which agent reports what about each
+//! instance, and since when.
 
 use base::Time;
 use registry::view::{Guard, Listed, Standing};
 use registry::{Reason, Registry, Says};
 use serde::{Deserialize, Serialize};
 
-/// An instance, and what bears on it.
+/// An instance, with the reasons for its status.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct Explained {
-    /// The host.
+    /// The name of the host.
     pub node: String,
-    /// The instance.
+    /// The id of the instance.
     pub id: String,
-    /// Where callers reach it.
+    /// The address at which clients reach the instance.
     pub address: String,
-    /// Whether callers are told of it.
+    /// Whether the instance is offered to clients.
     pub offered: bool,
-    /// What the registry makes of all reasons together.
+    /// The overall status that the registry derives from all reasons.
     pub standing: String,
-    /// Empty if it simply works.
+    /// The reasons. Empty if the instance is simply healthy.
     pub reasons: Vec<Because>,
 }
 
-/// One reason.
+/// One reason for the status of an instance.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct Because {
-    /// The agent that says so.
+    /// The agent that reports it.
     pub who: String,
-    /// What it says.
+    /// The text of the report.
     pub says: String,
-    /// For so many seconds by now, if that is known.
+    /// For how many seconds the reason has applied, if known.
     pub for_seconds: Option<u64>,
 }
 
-/// Explains all instances of a service. Empty if nobody knows of any.
+/// Explains all instances of a service. Empty if no instance is known.
 pub(crate) fn explain(
     registry: &mut Registry,
     service: &str,
@@ -73,7 +74,8 @@ fn because(reason: Reason, now: Time, wall_ms: u64) -> Because {
     let mut for_seconds = since.map(|since| now.since(since).as_secs());
     let says = match says {
         Says::Check(view) => {
-            // A check's time is its owner's: two hosts' clocks may differ a little.
+            // A check's timestamp is from its owner's clock, which may differ slightly from this
+            // host's.
             for_seconds = Some(wall_ms.saturating_sub(view.check.since_ms) / 1000);
             let (id, status) = (view.id, view.check.status);
             format!("check {id} is {status}: {}", view.check.output.trim_end())

@@ -1,4 +1,4 @@
-//! Agents on this machine, over its real sockets.
+//! Tests of agents that gossip over real sockets on this machine.
 
 use agent::{Host, Keyring, Options};
 use registry::model::{Key, Service, Value};
@@ -27,7 +27,7 @@ fn register(host: &Host, port: u16) {
     });
 }
 
-/// The ports of the shops that an agent offers, once there are so many.
+/// Waits until an agent offers `count` instances of `shop`, and returns their ports.
 async fn shops(host: &Host, count: usize) -> Vec<u16> {
     let topics = || vec![Topic::Service("shop".to_owned())];
     host.ask(Duration::from_secs(20), |registry, is_over| {
@@ -73,7 +73,7 @@ async fn agents_with_another_key_are_not_heard() {
     assert_eq!(shops(&both, 1).await, [1]);
     let stranger = start("c", &[&first], &[other]).await;
     let plain = start("d", &[&first], &[]).await;
-    tokio::time::sleep(Duration::from_secs(1)).await; // both ask again each second
+    tokio::time::sleep(Duration::from_secs(1)).await; // both retry the join every second
     for outsider in [&stranger, &plain] {
         assert_eq!(outsider.with_members(|swim| swim.living()), 1);
     }

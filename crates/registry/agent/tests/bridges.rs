@@ -1,4 +1,4 @@
-//! Fleets that move between an ensemble and the registry, with agents that come and go.
+//! Tests of fleets that migrate between an ensemble and the registry, while agents join and leave.
 
 use agent::{Agent, Options};
 use quorate_client::{Client, Instance, Mode};
@@ -23,7 +23,7 @@ async fn start(name: &str, join: &[&Agent], server: &Server, bridge: &str) -> Ag
     Agent::start(options).await.expect("loopback is there")
 }
 
-/// What an agent has registered itself, on its own host.
+/// Registers an instance on an agent's own host.
 fn register(agent: &Agent, name: &str, port: u16, meta: &[(&str, &str)]) {
     let meta = meta.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
     let service = Service { name: name.to_owned(), port, meta, ..Service::default() };
@@ -33,7 +33,7 @@ fn register(agent: &Agent, name: &str, port: u16, meta: &[(&str, &str)]) {
     });
 }
 
-/// The instances that an agent offers, once there are so many.
+/// Waits until an agent offers `count` instances, and returns them.
 async fn offered(agent: &Agent, name: &str, count: usize) -> Vec<Service> {
     let asked = agent.host().ask(PATIENCE, |registry, is_over| {
         let view = registry.service(name);
@@ -46,7 +46,7 @@ async fn offered(agent: &Agent, name: &str, count: usize) -> Vec<Service> {
     offered
 }
 
-/// The children of a node, once there are so many.
+/// Waits until a znode has `count` children, and returns them.
 async fn children(client: &Client, path: &str, count: usize) -> Vec<String> {
     let settled = async {
         loop {
@@ -79,7 +79,7 @@ async fn both_sides_see_each_other_while_one_agent_takes_over_from_another() {
     let mail = services.follow("mail").await.expect("it is there");
     assert_eq!(mail.choose().expect("it is there").uri(), "http://127.0.0.1:25");
 
-    // From here on somebody looks at both sides all the time.
+    // From here on a task polls both sides continuously.
     let (is_over, was_gone) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicBool::new(false)));
     let looks = {
         let (host, is_over) = (second.host().clone(), Arc::clone(&is_over));
@@ -102,7 +102,7 @@ async fn both_sides_see_each_other_while_one_agent_takes_over_from_another() {
     looks.await.expect("it only looks");
     assert!(!was_gone.load(Ordering::Relaxed), "something was gone for a moment");
 
-    // A program has moved: its node goes, and its host's agent has it.
+    // A program migrates: its znode is deleted, and it registers with its host's agent.
     register(&second, "shop", 81, &[]);
     new.release().await.expect("it was ours");
     let ports: Vec<u16> = offered(&second, "shop", 2).await.iter().map(|s| s.port).collect();
@@ -128,7 +128,7 @@ async fn providers_of_dubbo_are_bridged_both_ways() {
     client.create(&provider, "10.0.0.7").mode(Mode::Ephemeral).await.expect("it is new");
 
     let agent = start("a", &[], &server, "dubbo:/dubbo").await;
-    // Only agents that have compared what they know take something from the ensemble.
+    // An agent deletes znodes only after anti-entropy with a peer, so a second agent is needed.
     let other = start("b", &[&agent], &server, "dubbo:/dubbo").await;
     let found = offered(&agent, "com.acme.Shop", 1).await;
     assert_eq!((found[0].port, &*found[0].meta["dubbo-version"]), (20880, "1"));

@@ -1,4 +1,4 @@
-//! What callers of an agent see, over its real ports.
+//! Tests of an agent as its clients see it, over real ports.
 
 use crate::client::{addresses, ask, index};
 use agent::{Agent, Options};
@@ -13,7 +13,7 @@ async fn start() -> Agent {
     Agent::start(options).await.expect("loopback is there")
 }
 
-/// A service that says that it works, until this is dropped.
+/// Starts an HTTP service that reports success until its task is aborted.
 async fn service() -> (u16, tokio::task::JoinHandle<()>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("loopback is there");
     let port = listener.local_addr().expect("it is bound").port();
@@ -202,7 +202,7 @@ async fn what_was_registered_survives_a_crash_right_after_the_answer() {
     let agent = start(folder.path()).await.expect("loopback is there");
     let body = r#"{"Name": "shop", "Port": 7}"#;
     ask(&agent, "PUT", "/v1/agent/service/register", body).await;
-    // What the disk has at this moment is what a crash would leave.
+    // A copy of the directory at this moment is what a crash would leave.
     for file in std::fs::read_dir(folder.path()).expect("it is there") {
         let file = file.expect("it can be read");
         std::fs::copy(file.path(), copy.path().join(file.file_name())).expect("there is room");

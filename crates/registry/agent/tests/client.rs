@@ -1,10 +1,10 @@
-//! A caller of an agent, over its real ports.
+//! A minimal HTTP and DNS client for an agent's real ports.
 
 use agent::Agent;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpStream, UdpSocket};
 
-/// The head and the body of an answer.
+/// Sends an HTTP request, and returns the head and the body of the response.
 pub(crate) async fn ask(agent: &Agent, method: &str, target: &str, body: &str) -> (String, String) {
     let address = agent.http.expect("it is on");
     let mut stream = TcpStream::connect(address).await.expect("it listens");
@@ -19,7 +19,7 @@ pub(crate) async fn ask(agent: &Agent, method: &str, target: &str, body: &str) -
     (head.to_owned(), body.to_owned())
 }
 
-/// How many addresses a name has, asked over UDP.
+/// Queries a name over UDP, and returns the number of addresses.
 pub(crate) async fn addresses(agent: &Agent, name: &str) -> u8 {
     let mut query = vec![0, 7, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0];
     for label in name.split('.') {
@@ -35,7 +35,7 @@ pub(crate) async fn addresses(agent: &Agent, name: &str) -> u8 {
     answer[7]
 }
 
-/// That of an answer.
+/// The `X-Consul-Index` of a response.
 pub(crate) fn index(head: &str) -> u64 {
     let line = head.lines().find_map(|line| line.strip_prefix("x-consul-index: "));
     line.and_then(|index| index.parse().ok()).expect("an index")

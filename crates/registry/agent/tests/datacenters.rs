@@ -1,4 +1,4 @@
-//! Agents of two data centres, of which one each takes part in the wide pool.
+//! Tests of two datacenters, each with one agent in the WAN pool.
 
 use crate::client::{addresses, ask};
 use agent::{Agent, Keyring, Options, Wide};
@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-/// Two agents of `east`, the second one without a way of its own, and one of `west`.
+/// Two agents in `east`, of which `inner` is not in the WAN pool, and one agent in `west`.
 struct World {
     gate: Agent,
     inner: Agent,
@@ -38,13 +38,13 @@ async fn start_with(
     Agent::start(options).await.expect("loopback is there")
 }
 
-/// The way to an agent of the wide pool.
+/// The WAN settings that join this agent's WAN address.
 fn beside(agent: &Agent) -> Option<Wide> {
     let address = agent.wide()?.with_members(|swim| swim.me().address.to_string());
     Some(Wide { port: 0, join: vec![address] })
 }
 
-/// Asks again until the answer is as it should be.
+/// Repeats a request until the response satisfies `is_right`.
 async fn await_answer(agent: &Agent, target: &str, is_right: impl Fn(&str) -> bool) -> String {
     let end = Instant::now() + Duration::from_secs(30);
     loop {
@@ -92,7 +92,7 @@ async fn services_of_another_data_centre_are_found_from_any_agent() {
     let index = head.lines().find_map(|line| line.strip_prefix("x-consul-index: "));
     let waits = format!("/v1/health/service/shop?dc=west&index={}", index.expect("an index"));
     let (changed, ()) = tokio::join!(ask(&inner, "GET", &waits, ""), async {
-        tokio::time::sleep(Duration::from_millis(100)).await; // it waits by now, or is told at once
+        tokio::time::sleep(Duration::from_millis(100)).await; // passes whether or not it blocks yet
         register(&far, "two").await;
     });
     assert!(changed.1.contains(r#""ID":"two""#), "{}", changed.1);
@@ -100,7 +100,7 @@ async fn services_of_another_data_centre_are_found_from_any_agent() {
     assert!(members.contains("far.west") && members.contains("gate.east"), "{members}");
 }
 
-/// An agent's file with keys.
+/// Writes an agent's key file and loads it.
 fn keys(folder: &Path, name: &str, key: &str) -> Keyring {
     let file = folder.join(name);
     std::fs::write(&file, key).expect("there is room");

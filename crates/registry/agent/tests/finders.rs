@@ -1,4 +1,4 @@
-//! Programs in Rust that offer services and find them, with agents that come and go.
+//! Tests of Rust programs that register and discover services, while agents start and stop.
 
 use agent::{Agent, Options};
 use quorate_client::registry::{Error, Instances, Offer, Registry, Service};
@@ -8,7 +8,7 @@ use tokio::time::timeout;
 
 const PATIENCE: Duration = Duration::from_secs(20);
 
-/// An agent without memory, with its API here.
+/// Starts an agent without a data directory, with its API at `http`.
 async fn start(http: &str, join: Vec<String>) -> (Agent, String) {
     let any: SocketAddr = "127.0.0.1:0".parse().expect("an address");
     let http = Some(http.parse().expect("an address"));
@@ -19,7 +19,7 @@ async fn start(http: &str, join: Vec<String>) -> (Agent, String) {
     (agent, address)
 }
 
-/// The ports that are listed, once this holds for them.
+/// Waits until the instances satisfy `holds`, and returns their ports.
 async fn ports(service: &mut Service, holds: impl Fn(&Instances) -> bool) -> Vec<u16> {
     let settled = async {
         while !holds(&service.instances()) {
@@ -35,10 +35,10 @@ async fn ports(service: &mut Service, holds: impl Fn(&Instances) -> bool) -> Vec
 #[tokio::test]
 async fn a_program_finds_what_others_offer() {
     let (agent, address) = start("127.0.0.1:0", Vec::new()).await;
-    // Only agents that have compared what they know say that something is gone.
+    // An agent reports an instance as removed only after anti-entropy with a peer.
     let other = agent.host().with_members(|swim| swim.me().address.to_string());
     let (other, _) = start("127.0.0.1:0", vec![other]).await;
-    // The first agent is not there, so the second one is asked.
+    // The first address has no agent, so the client fails over to the second.
     let registry = Registry::new(["127.0.0.1:1", &address]).expect("two addresses");
     let mut shop = registry.watch("shop/süß");
     let offer = |port| Offer::new("shop/süß", port).tag("v2").meta("zone", "a").weight(3);
@@ -85,7 +85,7 @@ async fn all_goes_on_without_a_registry_and_with_one_that_has_forgotten_everythi
     let unknown = registry.watch("mail").ready().await;
     assert!(matches!(unknown, Err(Error::Silent { .. })), "{unknown:?}");
 
-    // Whoever looks at the list at any time sees the instance.
+    // The instance stays in the list throughout the agent's restart.
     let mut again = restarted.clone();
     let (agent, _) = start(&address, Vec::new()).await;
     assert_eq!(ports(&mut again, |list| !list[0].is_doubted).await, [7]);

@@ -1,4 +1,4 @@
-//! Keys, sessions and locks of agents, in a real ensemble.
+//! Tests of the agents' keys, sessions and locks against a real ensemble.
 
 use crate::client::{ask, index};
 use agent::{Agent, Options};
@@ -14,7 +14,7 @@ async fn start(name: &str, ensemble: &str) -> Agent {
     Agent::start(options).await.expect("loopback is there")
 }
 
-/// The body of an answer that must be good.
+/// Sends a request that must succeed, and returns the response body.
 async fn good(agent: &Agent, method: &str, target: &str, body: &str) -> String {
     let (head, answer) = ask(agent, method, target, body).await;
     assert!(head.starts_with("HTTP/1.1 200"), "{method} {target}: {head}\n{answer}");
@@ -45,12 +45,12 @@ async fn two_agents_share_keys_and_a_waiting_client_hears_of_changes() {
         });
         assert!(begin.elapsed() >= Duration::from_millis(200), "{target} did not wait");
         assert!(begin.elapsed() < Duration::from_secs(10), "{target} did not hear of it");
-        // A folder that has just begun to exist may be seen without its key.
+        // A newly created parent znode may be observed before its key exists.
         assert!(answer.1.contains(key) || index(&answer.0) > index(&head), "{answer:?}");
     }
     assert_eq!(good(&b, "DELETE", "/v1/kv/d/?recurse", "").await, "true");
     assert_eq!(good(&a, "GET", "/v1/kv/?keys", "").await, r#"["e/f/z"]"#);
-    // Values are what clients of ZooKeeper see.
+    // ZooKeeper clients see the values unchanged.
     let client = Client::connect(server.address()).await.expect("it runs");
     assert_eq!(client.get("/consul/keys/e+/f+/z").await.expect("it is there").0, "new");
 }
@@ -62,7 +62,7 @@ async fn a_lock_has_one_holder_and_is_free_when_its_agent_is_gone() {
     let options = r#"{"LockDelay": "1s"}"#;
     let (first, second) = (session(&a, options).await, session(&b, options).await);
     let (mine, yours) = (format!("/v1/kv/l?acquire={first}"), format!("/v1/kv/l?acquire={second}"));
-    // Each agent takes it at the same time, and one gets it.
+    // Both agents try to acquire the lock concurrently, and one succeeds.
     let both = tokio::join!(good(&a, "PUT", &mine, "a"), good(&b, "PUT", &yours, "b"));
     assert_ne!(both.0, both.1);
     let release = |id: &str| format!("/v1/kv/l?release={id}");

@@ -1,4 +1,4 @@
-//! Agents on this machine, over their real sockets.
+//! Integration tests of agents on this machine, over real sockets.
 
 mod agents;
 mod bridges;

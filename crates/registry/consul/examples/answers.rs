@@ -1,8 +1,8 @@
-//! How often one core answers `/v1/health/service/NAME?passing`:
-//! `cargo run --release -p consul --example answers`.
+//! Measures how many `/v1/health/service/NAME?passing` requests one core serves per second: `cargo
+//! run --release -p consul --example answers`.
 //!
-//! The service has 1,000 instances. Time is that of the process as Linux counts it: others on the
-//! machine do not matter.
+//! The service has 1,000 instances. The measurement uses the CPU time that Linux reports for the
+//! process, so other load on the machine does not affect it.
 
 #![allow(clippy::unwrap_used, reason = "what is missing ends it")]
 
@@ -60,7 +60,7 @@ fn main() {
     println!("then {rate:.0} answers a second");
 }
 
-/// For how long this thread has had a processor.
+/// The CPU time that this thread has used.
 fn cpu_time() -> Duration {
     let stat = std::fs::read_to_string("/proc/self/schedstat").unwrap();
     Duration::from_nanos(stat.split(' ').next().unwrap().parse().unwrap())

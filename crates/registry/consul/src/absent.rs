@@ -1,10 +1,11 @@
-//! What Consul has and an agent of Quorate does not: each with what to use instead.
+//! The Consul endpoints that a Quorate agent does not support, each with an alternative.
 //!
-//! Clients take the status for an error. It is not 404, which they take for a key without a value.
+//! The status is one that clients treat as an error. It is not 404, which they treat as a missing
+//! key.
 
 use crate::refusal::Refusal;
 
-/// Why nothing is found below a path, if Consul has something there.
+/// The error for a path that Consul serves and this agent does not.
 pub(crate) fn why(path: &str) -> Option<Refusal> {
     let is_below = |start: &str| {
         let rest = path.strip_prefix(start);
@@ -15,7 +16,7 @@ pub(crate) fn why(path: &str) -> Option<Refusal> {
     Some(Refusal::new(*status, *what))
 }
 
-/// Paths, status and text.
+/// The path prefixes of each unsupported feature, with the status and the message.
 pub(crate) const ABSENT: &[(&[&str], u16, &str)] = &[
     (
         &["/v1/kv", "/v1/session", "/v1/txn"],

@@ -1,4 +1,4 @@
-//! `/v1/agent`: what this agent's own providers have registered.
+//! `/v1/agent`: the services and checks that were registered with this agent.
 
 use crate::api::{Api, Call};
 use crate::contract::{Answer, Reply};
@@ -13,7 +13,7 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// The instances on this host, by their ids.
+/// Lists the instances on this host, by id.
 pub(crate) fn services(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusal> {
     let filter = call.filter(filter::SERVICE)?;
     let (_, host) = own(api);
@@ -23,7 +23,7 @@ pub(crate) fn services(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refu
     call.plain(&shapes.map(|shape| (shape.id, shape)).collect::<BTreeMap<_, _>>())
 }
 
-/// The checks on this host, by their ids.
+/// Lists the checks on this host, by id.
 pub(crate) fn checks(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusal> {
     let filter = call.filter(filter::CHECK)?;
     let (_, host) = own(api);
@@ -41,7 +41,7 @@ pub(crate) fn checks(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusa
     call.plain(&shapes.map(|shape| (shape.check_id, shape)).collect::<BTreeMap<_, _>>())
 }
 
-/// One instance on this host. A client waits by a hash here, not by an index.
+/// Returns one instance on this host. Blocking queries use a content hash here, not an index.
 pub(crate) fn service(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusal> {
     let id = call.name("service ID")?;
     let (_, host) = own(api);
@@ -63,7 +63,8 @@ pub(crate) fn service(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refus
     Ok(Reply::Now(answer))
 }
 
-/// How one instance on this host is. The status of HTTP says it too, for load balancers.
+/// Returns the health of one instance on this host. The HTTP status reflects it too, for load
+/// balancers.
 pub(crate) fn health_by_id(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusal> {
     let id = call.name("service ID")?;
     let (_, host) = own(api);
@@ -76,7 +77,8 @@ pub(crate) fn health_by_id(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, 
     Ok(by_health(call, status, &format!("ServiceId {id} not found"), &shape))
 }
 
-/// The same for all instances of a service on this host: the worst one decides.
+/// Returns the health of all instances of a service on this host. The worst one determines the
+/// status.
 pub(crate) fn health_by_name(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusal> {
     let name = call.name("service name")?;
     let (_, host) = own(api);
@@ -109,7 +111,8 @@ impl<'a> HealthShape<'a> {
     }
 }
 
-/// Gives each check its last output. Others hear of it later, unless the status has changed.
+/// Fills in the latest output of each check. Unless the status changed, other agents receive that
+/// output later.
 fn update(api: &Api<'_>, checks: &mut [CheckShape<'_>]) {
     for shape in checks {
         let key = Key::Check(api.site.name.clone(), shape.check_id.to_owned());
@@ -141,12 +144,12 @@ fn by_health<T: Serialize>(
     Reply::Now(answer)
 }
 
-/// This host.
+/// This host's view, with its index.
 pub(crate) fn own(api: &mut Api<'_>) -> (u64, Option<HostView>) {
     api.registry.node(&api.site.name)
 }
 
-/// The instances on this host that its own agent speaks for.
+/// The instances on this host that its own agent owns.
 pub(crate) fn own_instances<'a>(
     host: &'a Option<HostView>,
     agent: &'a str,

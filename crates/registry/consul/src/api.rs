@@ -1,5 +1,5 @@
-//! Answers one request: finds its endpoint, waits for a change if the client wants that, and makes
-//! the JSON.
+//! Handles one request: routes it to its endpoint, implements blocking queries, and renders the
+//! JSON.
 
 use crate::absent;
 use crate::cache::Cache;
@@ -18,43 +18,45 @@ use serde_json::ser::{PrettyFormatter, Serializer};
 use std::borrow::Cow;
 use std::time::Duration;
 
-/// The API for one request. It never blocks, so that one lock around all of it is enough.
+/// The API context for one request. It never blocks, so a single lock around all of its state is
+/// enough.
 ///
-/// # For its host
+/// # Duties of the host
 ///
-/// 1. Make a [`Request`] out of each HTTP request, and call [`answer`](Api::answer).
+/// 1. Convert each HTTP request into a [`Request`], and call [`answer`](Api::answer).
 /// 2. Perform the registry's outputs, then the [`Act`]s.
-/// 3. Send a [`Reply::Now`]. Keep a [`Reply::Wait`], and ask again as it says.
+/// 3. Send a [`Reply::Now`] to the client. After a [`Reply::Wait`], keep the request and submit it
+///    again as that variant describes.
 #[derive(Debug)]
 pub struct Api<'a> {
-    /// This agent's.
+    /// This agent's registry.
     pub registry: &'a mut Registry,
-    /// The same one for all requests.
+    /// The response cache, shared by all requests.
     pub cache: &'a mut Cache,
-    /// This agent, and the others.
+    /// Information about this agent and the other members.
     pub site: &'a Site,
-    /// By the host's monotonic clock.
+    /// The current time on the host's monotonic clock.
     pub now: Time,
-    /// Only shown.
+    /// The wall-clock time, used only for display.
     pub wall: WallTime,
-    /// What the registry commands.
+    /// Receives the registry's outputs.
     pub out: &'a mut Vec<registry::Output>,
-    /// What the API commands.
+    /// Receives the actions that the host must perform.
     pub acts: &'a mut Vec<Act>,
 }
 
-/// A request on its way to its endpoint.
+/// A routed request with its parsed options.
 #[derive(Clone, Debug)]
 pub(crate) struct Call<'r> {
     pub(crate) request: &'r Request<'r>,
-    /// What follows the endpoint in the path, such as the name of a service.
+    /// The part of the path after the endpoint, such as the name of a service.
     pub(crate) rest: &'r str,
     pub(crate) options: Options<'r>,
     pub(crate) effort: Effort,
 }
 
 impl Api<'_> {
-    /// Answers a request, or says what its client waits for.
+    /// Returns the response to a request, or the topics that a blocking query waits for.
     pub fn answer(&mut self, request: &Request<'_>) -> Reply {
         let reply = self.dispatch(request);
         reply.unwrap_or_else(|refusal| Reply::Now(refusal.answer()))
@@ -66,7 +68,7 @@ impl Api<'_> {
             Found::OtherMethod(method) => {
                 return Ok(Reply::Now(Answer::other_method(request.method, &[method])));
             }
-            // Some look here whether anybody answers.
+            // Some clients probe the root path to see whether the agent is up.
             Found::Nothing if request.path == "/" => {
                 return Ok(Reply::Now(Answer::text(200, "Quorate agent")));
             }
@@ -82,7 +84,7 @@ impl Api<'_> {
         Ok(reply)
     }
 
-    /// Whether the client waits, since it has the answer of this index already.
+    /// Returns a [`Reply::Wait`] if the client already has the result at `index` and must block.
     pub(crate) fn wait(
         &self,
         call: &Call<'_>,
@@ -90,14 +92,14 @@ impl Api<'_> {
         topics: impl FnOnce() -> Vec<Topic>,
     ) -> Option<Reply> {
         let has = call.options.index;
-        // An index that this agent has not reached yet comes from another one.
+        // An index that this agent has not reached yet was issued by another agent.
         if has == 0 || has < index || has > self.registry.index() {
             return None;
         }
         self.wait_for(call, topics)
     }
 
-    /// Whether the client has time left to wait.
+    /// Returns a [`Reply::Wait`] if the client's wait time has not expired.
     pub(crate) fn wait_for(
         &self,
         call: &Call<'_>,
@@ -108,7 +110,7 @@ impl Api<'_> {
         (until > self.now).then(|| Reply::Wait { topics: topics(), until })
     }
 
-    /// Answers with a body that is the same for each client with this question and index.
+    /// Responds with a cached body that all clients with the same query and index share.
     pub(crate) fn shared(
         &mut self,
         call: &Call<'_>,
@@ -117,7 +119,7 @@ impl Api<'_> {
     ) -> Result<Answer, Refusal> {
         let query = call.request.query.iter().map(|(name, value)| (&**name, &**value));
         let query = query.filter(|(name, _)| !WITHOUT_EFFECT.contains(name));
-        // Distances change without an index.
+        // Round-trip times change without a new index, so results sorted by them are not cached.
         let is_shared = call.options.distances.is_none();
         if is_shared && let Some(body) = self.cache.find(&call.request.path, query, index) {
             return Ok(self.indexed(call, index, body));
@@ -130,10 +132,11 @@ impl Api<'_> {
         Ok(self.indexed(call, index, body))
     }
 
-    /// An answer with the headers that clients expect wherever they can wait.
+    /// A response with the headers that clients expect from endpoints that support blocking
+    /// queries.
     pub(crate) fn indexed(&self, call: &Call<'_>, index: u64, body: Bytes) -> Answer {
         let mut answer = Answer::json(200, body);
-        // With 0 a client would never wait.
+        // A client that received index 0 would never block.
         let index = Cow::Owned(index.max(1).to_string());
         let mut set = |name, value| answer.headers.push((name, value));
         set("X-Consul-Index", index);
@@ -158,7 +161,7 @@ impl Api<'_> {
 }
 
 impl Call<'_> {
-    /// The rest of the path, which must name something.
+    /// The rest of the path as a name. An empty name is an error.
     pub(crate) fn name(&self, what: &str) -> Result<&str, Refusal> {
         if self.rest.is_empty() {
             return Err(Refusal::bad(format!("Missing {what}")));
@@ -166,7 +169,7 @@ impl Call<'_> {
         Ok(self.rest)
     }
 
-    /// The expression by which the client chooses among objects with these fields.
+    /// Parses the client's filter expression for objects with these fields.
     pub(crate) fn filter(&self, fields: &'static [Field]) -> Result<Option<Filter>, Refusal> {
         let text = self.options.filter;
         if text.trim().is_empty() {
@@ -185,23 +188,23 @@ impl Call<'_> {
         Err(Refusal::bad(text))
     }
 
-    /// A parameter that only this endpoint has.
+    /// A query parameter that is specific to this endpoint.
     pub(crate) fn parameter(&self, name: &str) -> Option<&str> {
         self.request.parameter(name)
     }
 
-    /// JSON, in the form that the client wants.
+    /// Renders JSON, pretty-printed if the client asked for that.
     pub(crate) fn json<T: Serialize + ?Sized>(&self, value: &T) -> Bytes {
         json(value, self.options.pretty)
     }
 
-    /// An answer in JSON without an index.
+    /// A JSON response without an index.
     pub(crate) fn plain<T: Serialize + ?Sized>(&self, value: &T) -> Result<Reply, Refusal> {
         Ok(Reply::Now(Answer::json(200, self.json(value))))
     }
 }
 
-/// Says that instances are offered which seem to fail.
+/// Adds the header that reports that apparently failing instances are being offered.
 pub(crate) fn add_guard(answer: &mut Answer, guard: Option<Guard>) {
     if let Some(Guard { lost, of, .. }) = guard {
         let text = format!("{lost} of {of} instances seem to fail; they are offered all the same");
@@ -209,14 +212,14 @@ pub(crate) fn add_guard(answer: &mut Answer, guard: Option<Guard>) {
     }
 }
 
-/// How long a client waits. Up to a sixteenth is added, as in Consul, so that many clients that
-/// began together do not come back together.
+/// Adds jitter of up to a sixteenth to a wait time, as Consul does, so that clients that started
+/// together do not return together.
 pub(crate) fn spread(wait: Duration, now: Time) -> Duration {
     let part = now.0.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 48;
     wait + wait / 16 * u32::try_from(part).unwrap_or(0) / (1 << 16)
 }
 
-/// JSON, with line breaks for people if that is wanted.
+/// Renders JSON, optionally pretty-printed.
 pub(crate) fn json<T: Serialize + ?Sized>(value: &T, is_pretty: bool) -> Bytes {
     let mut bytes = Vec::new();
     let written = if is_pretty {
@@ -232,7 +235,7 @@ pub(crate) fn json<T: Serialize + ?Sized>(value: &T, is_pretty: bool) -> Bytes {
     bytes.into()
 }
 
-/// Parameters that do not change the body.
+/// Query parameters that do not affect the response body.
 const WITHOUT_EFFECT: &[&str] = &[
     "index",
     "wait",

@@ -1,7 +1,8 @@
-//! What clients send: JSON objects whose fields are taken one by one, and none may be left.
+//! Parses request bodies: JSON objects whose fields are consumed one by one. Leftover fields are an
+//! error.
 //!
-//! Consul looks at neither the case of a name nor, in most, at underscores: `ServiceID`, `serviceid`
-//! and `service_id` are one field. `null` is as good as nothing.
+//! Consul ignores the case of field names and, in most names, underscores: `ServiceID`, `serviceid`
+//! and `service_id` are the same field. `null` is the same as an absent field.
 
 use crate::refusal::Refusal;
 use crate::span;
@@ -11,14 +12,14 @@ use serde_json::{Deserializer, Map, Value};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// An object that is being read.
+/// The fields of a JSON object that have not been consumed yet.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Fields {
     rest: Vec<(String, Value)>,
 }
 
 impl Fields {
-    /// The body of a request.
+    /// Parses a request body that is one object.
     pub(crate) fn parse(body: &[u8]) -> Result<Fields, Refusal> {
         if body.is_empty() {
             return Err(failed("the body is empty"));
@@ -29,7 +30,7 @@ impl Fields {
         Ok(Fields::new(object))
     }
 
-    /// The body of a request with several objects.
+    /// Parses a request body that is an array of objects.
     pub(crate) fn parse_list(body: &[u8]) -> Result<Vec<Fields>, Refusal> {
         let mut all = Fields { rest: vec![(String::new(), value(body)?)] };
         all.objects("").map_err(|_| failed("the body is no list of objects"))
@@ -39,7 +40,7 @@ impl Fields {
         Fields { rest: object.into_iter().filter(|(_, value)| !value.is_null()).collect() }
     }
 
-    /// Nothing may be left that nobody knows.
+    /// Fails if an unknown field is left.
     pub(crate) fn end(self) -> Result<(), Refusal> {
         match self.rest.first() {
             Some((name, _)) => Err(failed(format!("unknown field {name:?}"))),
@@ -47,12 +48,12 @@ impl Fields {
         }
     }
 
-    /// Those that Consul knows, and that mean nothing here.
+    /// Discards fields that Consul accepts but that have no meaning here.
     pub(crate) fn ignore(&mut self, names: &[&str]) {
         names.iter().for_each(|name| drop(self.take(name)));
     }
 
-    /// Whether a field is there with more than empty values.
+    /// Consumes a field, and returns whether it had a non-empty value.
     pub(crate) fn is_set(&mut self, name: &str) -> bool {
         self.take(name).is_some_and(|value| !is_blank(&value))
     }
@@ -65,13 +66,13 @@ impl Fields {
         self.read(name, "true or false", |value| value.as_bool())
     }
 
-    /// A number from 0 up.
+    /// A non-negative integer.
     pub(crate) fn number<T: TryFrom<u64> + Default>(&mut self, name: &str) -> Result<T, Refusal> {
         let what = "a whole number in its range";
         self.read(name, what, |value| value.as_u64().and_then(|number| number.try_into().ok()))
     }
 
-    /// Text such as `10s`, or nanoseconds. One below 0 counts as 0.
+    /// A duration, as a string such as `10s` or as nanoseconds. A negative duration counts as 0.
     pub(crate) fn span(&mut self, name: &str) -> Result<Duration, Refusal> {
         self.read(name, "a duration such as \"10s\"", |value| {
             let nanos = match value.as_str() {
@@ -93,7 +94,7 @@ impl Fields {
         })
     }
 
-    /// Names with a list of texts each, such as headers.
+    /// A map from names to lists of strings, such as headers, flattened into pairs.
     pub(crate) fn lists(&mut self, name: &str) -> Result<Vec<(String, String)>, Refusal> {
         let mut all = Vec::new();
         self.read(name, "an object of lists of texts", |value| {
@@ -118,7 +119,7 @@ impl Fields {
         endpoints.collect()
     }
 
-    /// An object within this one.
+    /// A nested object.
     pub(crate) fn object(&mut self, name: &str) -> Result<Option<Fields>, Refusal> {
         self.read(name, "an object", |value| Some(Some(Fields::new(object(value)?))))
     }
@@ -129,7 +130,7 @@ impl Fields {
         })
     }
 
-    /// Whether a field is there, with any value.
+    /// Whether a field is present, with any value.
     pub(crate) fn has(&self, name: &str) -> bool {
         self.rest.iter().any(|(other, _)| is_same(other, name))
     }
@@ -150,7 +151,7 @@ impl Fields {
         }
     }
 
-    /// The last one of this name.
+    /// Removes all fields with this name and returns the last one.
     fn take(&mut self, name: &str) -> Option<Value> {
         let mut found = None;
         for (_, value) in self.rest.extract_if(.., |(other, _)| is_same(other, name)) {
@@ -160,7 +161,7 @@ impl Fields {
     }
 }
 
-/// The first value in a body. As in Consul, what follows it does not matter, such as a zero byte.
+/// The first JSON value in a body. As in Consul, trailing data such as a zero byte is ignored.
 fn value(body: &[u8]) -> Result<Value, Refusal> {
     Value::deserialize(&mut Deserializer::from_slice(body)).map_err(failed)
 }

@@ -1,20 +1,20 @@
-//! Bodies that have been made already, so that many clients with the same question share one.
+//! A cache of rendered response bodies, so that clients with the same query share one body.
 //!
-//! A body belongs to an index: when the registry's answer has another one, the body is made anew.
-//! There are two halves. A body that is used moves to the younger one; when that is full the older
-//! one is forgotten, and they change places. So what nobody asks for goes away, at no cost for each
-//! use.
+//! A body is valid for one index, and is rendered again when the registry's result has a different
+//! index. The cache has two generations. A body that is used moves to the young generation. When
+//! that is full, the old generation is dropped and the young one becomes the old. Unused bodies are
+//! thus evicted without bookkeeping on each hit.
 
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
-/// The answers that an agent gives often. It belongs to one registry.
+/// A cache of an agent's frequent responses. Use each cache with only one registry.
 #[derive(Clone, Debug, Default)]
 pub struct Cache {
     young: Half,
     old: Half,
-    /// The question that was looked up last.
+    /// The key of the last lookup.
     question: String,
 }
 
@@ -25,7 +25,8 @@ struct Half {
 }
 
 impl Cache {
-    /// The body of this index for a question, which is a path and those parameters that matter.
+    /// Looks up the body for a query at this index. The key is the path plus the parameters that
+    /// affect the body.
     pub(crate) fn find<'q>(
         &mut self,
         path: &str,
@@ -35,7 +36,7 @@ impl Cache {
         self.question.clear();
         self.question.push_str(path);
         for (name, value) in query {
-            // With its length, no value can look like further parameters.
+            // The length prefix keeps a value from being mistaken for further parameters.
             write!(self.question, "\n{name}={}:{value}", value.len()).expect("memory never fails");
         }
         if let Some((at, body)) = self.young.bodies.get(&*self.question) {
@@ -50,7 +51,7 @@ impl Cache {
         Some(body)
     }
 
-    /// Keeps a body for the question that was looked up last.
+    /// Stores a body under the key of the last lookup.
     pub(crate) fn keep(&mut self, index: u64, body: &Bytes) {
         self.add(self.question.as_str().into(), index, body.clone());
     }
@@ -71,12 +72,13 @@ impl Cache {
     }
 }
 
-/// What a body takes, with its question and the tree's own data.
+/// The memory that an entry uses: body, key and map overhead.
 fn size(question: &str, body: &Bytes) -> usize {
     question.len() + body.len() + 128
 }
 
-/// A service of 50,000 instances fits in. Both halves together are the most that an agent keeps.
+/// The size limit of one generation, which fits a service of 50,000 instances. The whole cache
+/// holds at most twice this.
 const HALF_MAX_BYTES: usize = 64 << 20;
 
 #[cfg(test)]

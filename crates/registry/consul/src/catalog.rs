@@ -1,4 +1,4 @@
-//! `/v1/catalog`: which hosts and services there are, whatever their checks say.
+//! `/v1/catalog`: the registered hosts and services, regardless of their health.
 
 use crate::api::{Api, Call};
 use crate::contract::Reply;
@@ -47,8 +47,9 @@ pub(crate) fn services(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refu
     Ok(Reply::Now(answer))
 }
 
-/// The services of some instances, with the tags of these. Any instance may come, go, or change in a
-/// way that matters, so all of them are looked at, and waited for.
+/// Lists the services of the selected instances, with those instances' tags. Any instance can be
+/// added, removed or changed in a way that affects the result, so the query reads and watches all
+/// services.
 fn selected_services(api: &mut Api<'_>, call: &Call<'_>, filter: Option<&Filter>) -> Reply {
     let (mut index, names) = api.registry.services();
     let mut selected = Names::new();
@@ -89,7 +90,7 @@ pub(crate) fn nodes(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusal
     Ok(Reply::Now(answer))
 }
 
-/// A host with its instances by their ids. `null` if nobody knows it.
+/// Returns a host with its instances by id, or `null` if the host is unknown.
 pub(crate) fn node(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusal> {
     #[derive(Serialize)]
     #[serde(rename_all = "PascalCase")]
@@ -109,7 +110,7 @@ pub(crate) fn node(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusal>
     })
 }
 
-/// A host with its instances in a list. The host is `null` if nobody knows it.
+/// Returns a host with a list of its instances. The host is `null` if it is unknown.
 pub(crate) fn node_services(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusal> {
     #[derive(Serialize)]
     #[serde(rename_all = "PascalCase")]
@@ -141,7 +142,7 @@ fn host(
     Ok(Reply::Now(api.indexed(call, index, body)))
 }
 
-/// All data centres, this one first.
+/// Lists all datacenters, the local one first.
 pub(crate) fn datacenters(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusal> {
     let all = std::iter::once(&api.site.datacenter).chain(&api.site.others);
     call.plain(&all.collect::<Vec<_>>())

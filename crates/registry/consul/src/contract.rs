@@ -1,4 +1,4 @@
-//! What the host of the API gives it, and gets back.
+//! The types that the API exchanges with its host.
 
 use base::Time;
 use bytes::Bytes;
@@ -7,29 +7,30 @@ use registry::Topic;
 use registry::model::Status;
 use std::borrow::Cow;
 
-/// A request, as it came over HTTP.
+/// An HTTP request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Request<'a> {
-    /// Such as `GET`.
+    /// The HTTP method, such as `GET`.
     pub method: &'a str,
-    /// Decoded, without the query.
+    /// The decoded path, without the query string.
     pub path: Cow<'a, str>,
-    /// Decoded pairs, in their order. A name without `=` has an empty value.
+    /// The decoded query parameters, in order. A name without `=` has an empty value.
     pub query: Vec<(Cow<'a, str>, Cow<'a, str>)>,
-    /// Empty if there is none. Its length is the host's to limit.
+    /// The body, empty if there is none. The host must limit its size.
     pub body: &'a [u8],
-    /// What an earlier [`Reply::Wait`] to this request has said; `None` at first. A time that has
-    /// passed, such as [`Time::ZERO`], ends the waiting.
+    /// The deadline from an earlier [`Reply::Wait`] for this request, or `None` on the first call.
+    /// A time in the past, such as [`Time::ZERO`], ends the wait.
     pub until: Option<Time>,
-    /// It stands in a file of the agent's operator. Only such a one may have programs run.
+    /// Whether the request is from one of the operator's definition files. Only such requests may
+    /// define script checks.
     pub is_operators: bool,
 }
 
 impl<'a> Request<'a> {
-    /// A new request. The target is what follows the method in HTTP, such as `/v1/agent/self?dc=a`.
+    /// Parses a request. `target` is the HTTP request target, such as `/v1/agent/self?dc=a`.
     ///
     /// # Errors
-    /// The answer to it, if the target cannot be decoded.
+    /// The response to send if the target cannot be decoded.
     pub fn new(method: &'a str, target: &'a str, body: &'a [u8]) -> Result<Request<'a>, Answer> {
         let (path, query) = target.split_once('?').unwrap_or((target, ""));
         let read = || {
@@ -46,52 +47,53 @@ impl<'a> Request<'a> {
         Ok(Request { method, path, query, body, until: None, is_operators: false })
     }
 
-    /// A parameter's value; the first one if it comes several times.
+    /// A query parameter's value, or its first value if it is repeated.
     pub(crate) fn parameter(&self, name: &str) -> Option<&str> {
         self.query.iter().find(|(other, _)| other == name).map(|(_, value)| &**value)
     }
 
-    /// Whether a parameter is there, with any value.
+    /// Whether a query parameter is present, with any value.
     pub(crate) fn has(&self, name: &str) -> bool {
         self.parameter(name).is_some()
     }
 }
 
-/// What becomes of a request.
+/// The result of handling a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Reply {
-    /// It is answered.
+    /// The response is ready.
     Now(Answer),
-    /// The client waits for a change. The host keeps the request, and gives it again, with this
-    /// `until`, when [`Output::Changed`](registry::Output::Changed) names one of the topics, or when
-    /// that time has come.
+    /// The request is a blocking query that must wait. The host keeps the request and submits it
+    /// again, with this `until`, when [`Output::Changed`](registry::Output::Changed) names one of
+    /// the topics or when the deadline has passed.
     Wait {
-        /// What it waits for.
+        /// The topics that the query waits for.
         topics: Vec<Topic>,
-        /// When it is answered anyway.
+        /// The deadline at which the query returns even without a change.
         until: Time,
     },
 }
 
-/// An answer.
+/// An HTTP response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Answer {
-    /// Of HTTP.
+    /// The HTTP status code.
     pub status: u16,
-    /// All but those on the connection and the length.
+    /// All headers except those for connection handling and content length.
     pub headers: Vec<(&'static str, Cow<'static, str>)>,
-    /// JSON, or text if something is wrong. Many answers may share it.
+    /// The body: JSON, or plain text for errors. Many responses may share one buffer.
     pub body: Bytes,
 }
 
 impl Answer {
-    /// An answer in plain text.
+    /// A plain text response.
     pub(crate) fn text(status: u16, text: &str) -> Answer {
         let kind = ("Content-Type", Cow::Borrowed("text/plain; charset=utf-8"));
         Answer { status, headers: vec![kind], body: Bytes::copy_from_slice(text.as_bytes()) }
     }
 
-    /// The endpoint has only these methods.
+    /// The response to a method that the endpoint does not support. It lists the supported
+    /// `methods`.
     pub(crate) fn other_method(method: &str, methods: &[&str]) -> Answer {
         let allow = ("Allow", Cow::Owned(format!("OPTIONS,{}", methods.join(","))));
         if method == "OPTIONS" {
@@ -102,44 +104,44 @@ impl Answer {
         answer
     }
 
-    /// An answer in JSON.
+    /// A JSON response.
     pub(crate) fn json(status: u16, body: Bytes) -> Answer {
         Answer { status, headers: vec![("Content-Type", Cow::Borrowed("application/json"))], body }
     }
 }
 
-/// What only the host can do. It begins with all of them, in their order, before it answers the
-/// request.
+/// A side effect that only the host can perform. The host starts all actions, in order, before it
+/// sends the response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Act {
-    /// Run this check from now on, in the place of one with the same id. Its record is registered. A
-    /// definition that is the same as before changes nothing, but a [`Ttl`](health::Kind::Ttl)
-    /// begins anew.
+    /// Starts running this check, replacing any check with the same id. Its record is already
+    /// registered. An unchanged definition has no effect, except that a [`Ttl`](health::Kind::Ttl)
+    /// restarts.
     Start(Box<Definition>),
-    /// Run the check with this id no more. Its record is gone.
+    /// Stops the check with this id. Its record has already been removed.
     Stop(String),
-    /// A provider has reported for its [`Ttl`](health::Kind::Ttl) check.
+    /// A provider has reported the status of its [`Ttl`](health::Kind::Ttl) check.
     Report {
         /// The check's id.
         check: String,
-        /// How things are.
+        /// The reported status.
         status: Status,
-        /// What the provider says.
+        /// The reported output.
         output: String,
     },
-    /// Join the agents at this address: a host, perhaps with a port.
+    /// Joins the agents at this address: a host with an optional port.
     Join(String),
-    /// Join the agents of other data centres at this address.
+    /// Joins the WAN pool at this address.
     JoinWide(String),
-    /// Leave the others, and end.
+    /// Leaves the cluster and shuts down.
     Leave,
-    /// Take an agent that has failed for one that has left. It has this name.
+    /// Marks the failed agent with this name as having left.
     ForceLeave(String),
-    /// Read the configuration again.
+    /// Reloads the configuration.
     Reload,
 }
 
-/// A part of an address without its percent signs. `None` if it is no text then.
+/// Percent-decodes a part of a URL. `None` if an escape is malformed or the result is not UTF-8.
 fn decoded(text: &str, is_query: bool) -> Option<Cow<'_, str>> {
     if !text.bytes().any(|byte| byte == b'%' || (is_query && byte == b'+')) {
         return Some(Cow::Borrowed(text));

@@ -1,8 +1,9 @@
-//! `/v1/coordinate`: how far it is to others.
+//! `/v1/coordinate`: network distances to other agents.
 //!
-//! Consul places all hosts in a space, and clients add up the way between two of them. Here each
-//! agent knows how long answers to itself take. It stands in the middle, and all others at their
-//! distance from it: so the way to each is right, and that between two others is an upper bound.
+//! Consul assigns each host a network coordinate, and clients compute the distance between two
+//! coordinates. Here each agent knows only its own round-trip times. It reports itself at the
+//! origin, and every other agent at its measured distance. Distances from this agent are therefore
+//! accurate, and the distance between two other agents is an upper bound.
 
 use crate::api::{Api, Call};
 use crate::contract::Reply;
@@ -11,12 +12,12 @@ use crate::site::Member;
 use registry::Topic;
 use serde_json::{Value, json};
 
-/// All agents of this data centre.
+/// The coordinates of all agents of this datacenter.
 pub(crate) fn nodes(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusal> {
     answer(api, call, |_| true)
 }
 
-/// One of them.
+/// The coordinate of one agent.
 pub(crate) fn node(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusal> {
     let name = call.name("node name")?;
     if api.site.members.iter().all(|member| member.name != name) {
@@ -39,7 +40,7 @@ fn answer(
     Ok(Reply::Now(api.indexed(call, index, call.json(&placed))))
 }
 
-/// The agents that connect data centres.
+/// The coordinates of the WAN pool members, by datacenter.
 pub(crate) fn datacenters(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusal> {
     let all = std::iter::once(&api.site.datacenter).chain(&api.site.others);
     let areas = all.map(|name| {
@@ -51,7 +52,7 @@ pub(crate) fn datacenters(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, R
     call.plain(&areas.collect::<Vec<_>>())
 }
 
-/// `None` if no answer of it was measured yet.
+/// A member's coordinate. `None` if its round-trip time has not been measured yet.
 fn place(api: &Api<'_>, member: &Member) -> Option<Value> {
     let distance = api.site.distances.get(&member.name)?;
     let middle = [0.0; DIMENSIONS];
@@ -64,5 +65,5 @@ fn place(api: &Api<'_>, member: &Member) -> Option<Value> {
     Some(json!({ "Node": member.name, "Segment": "", "Coord": coordinate }))
 }
 
-/// Clients refuse to compare places of another space.
+/// Consul's number of dimensions. Clients refuse to compare coordinates with a different number.
 const DIMENSIONS: usize = 8;

@@ -1,4 +1,4 @@
-//! Health checks as clients define them, made into what runs them.
+//! Converts the health check definitions of clients into runnable definitions.
 
 use crate::body::Fields;
 use crate::refusal::Refusal;
@@ -6,10 +6,10 @@ use health::{Definition, Kind, Tls};
 use registry::model::{Check, Status};
 use std::time::Duration;
 
-/// A check out of a request.
+/// Parses a check from a request.
 ///
 /// # Errors
-/// If Consul would refuse it, or it is of a kind that is not supported.
+/// If Consul would reject the check, or if its kind is not supported.
 pub(crate) fn read(mut fields: Fields) -> Result<Definition, Refusal> {
     let invalid = |why: &str| Refusal::bad(format!("Invalid check: {why}"));
     let service = fields.text("ServiceID")?;
@@ -57,7 +57,8 @@ pub(crate) fn read(mut fields: Fields) -> Result<Definition, Refusal> {
     })
 }
 
-/// How it looks. If there are several ways, the first one in Consul's order counts.
+/// The kind of a check. If the definition specifies several, the first in Consul's order of
+/// precedence wins.
 fn kind(fields: &mut Fields, ttl: Duration) -> Result<Kind, Refusal> {
     let tls = Tls {
         server_name: fields.text("TLSServerName")?,
@@ -87,7 +88,8 @@ fn kind(fields: &mut Fields, ttl: Duration) -> Result<Kind, Refusal> {
         return Err(Refusal::bad("Invalid check: H2PING is not supported; use HTTP or TCP"));
     }
     let is_http = matches!(&http, Kind::Http { url, .. } if !url.is_empty());
-    // Whoever must not run programs is refused, whatever else the check has.
+    // A script takes precedence, so a client that may not run scripts is rejected whatever else the
+    // check specifies.
     let args = if args.is_empty() { old } else { args };
     Ok(if !args.is_empty() {
         Kind::Script { args }
@@ -112,7 +114,7 @@ fn kind(fields: &mut Fields, ttl: Duration) -> Result<Kind, Refusal> {
     })
 }
 
-/// The record of a check, before it has run. What was found before stays.
+/// The registry record of a check before its first run. The result in an earlier record is kept.
 pub(crate) fn record(definition: &Definition, before: Option<Check>, since_ms: u64) -> Check {
     let ms = |span: Duration| u64::try_from(span.as_millis()).unwrap_or(u64::MAX);
     let before = before.unwrap_or_else(|| Check {
@@ -131,7 +133,7 @@ pub(crate) fn record(definition: &Definition, before: Option<Check>, since_ms: u
     }
 }
 
-/// A status as clients write it. Without one, a check begins as critical.
+/// Parses a status name. Without a status, a check starts as critical.
 pub(crate) fn status(name: &str) -> Result<Status, Refusal> {
     if name.is_empty() {
         return Ok(Status::Critical);
@@ -140,7 +142,7 @@ pub(crate) fn status(name: &str) -> Result<Status, Refusal> {
     Status::named(name).ok_or_else(|| Refusal::bad(text()))
 }
 
-/// As Consul names it.
+/// Consul's name for a kind of check.
 fn name(kind: &Kind) -> &'static str {
     match kind {
         Kind::Http { .. } => "http",
@@ -157,9 +159,9 @@ fn some(text: String) -> Option<String> {
     Some(text).filter(|text| !text.is_empty())
 }
 
-/// Checks do not run more often. Consul's limit.
+/// The shortest interval between runs, as in Consul.
 const INTERVAL_MIN: Duration = Duration::from_secs(1);
-/// No instance is deregistered sooner. Consul's limit.
+/// The shortest time before a critical instance is deregistered, as in Consul.
 const DEREGISTER_MIN: Duration = Duration::from_secs(60);
-/// For one run, if its provider does not say it.
+/// The default timeout of one run.
 const TIMEOUT: Duration = Duration::from_secs(10);

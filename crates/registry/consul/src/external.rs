@@ -1,7 +1,7 @@
-//! `/v1/catalog/register` and `deregister`: hosts without an agent, and what runs there.
+//! `/v1/catalog/register` and `deregister`: external hosts without an agent, and their services.
 //!
-//! This agent speaks for what is registered here. Others cannot take it away, nor does it go away
-//! when the program does that has registered it.
+//! This agent owns the records that are registered through it. Other agents cannot deregister them,
+//! and they remain after the program that registered them exits.
 
 use crate::api::{Api, Call};
 use crate::body::Fields;
@@ -12,7 +12,7 @@ use crate::provider::{check_meta, checks_of, service_fields};
 use crate::refusal::Refusal;
 use registry::model::{Check, Key, Node, Service, Value};
 
-/// Registers a host, with an instance and checks if there are some.
+/// Registers a host, optionally with an instance and checks.
 pub(crate) fn register(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusal> {
     allow(api)?;
     let mut fields = Fields::parse(call.request.body)?;
@@ -36,7 +36,7 @@ pub(crate) fn register(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refu
     check_meta(&node.meta)?;
 
     let mut records = Vec::new();
-    // An agent speaks for its own host, and would take this back.
+    // An agent owns the record of its own host, and would revert this update.
     let has_agent = api.site.members.iter().any(|member| member.name == name);
     if keeps_node && api.registry.node(&name).1.is_none() {
         return Err(Refusal::new(500, format!("node {name:?} is not registered")));
@@ -68,7 +68,8 @@ fn read_service(mut fields: Fields) -> Result<(String, Service), Refusal> {
     Ok((if id.is_empty() { service.name.clone() } else { id }, service))
 }
 
-/// Nobody runs such a check: who has registered it reports by registering it again.
+/// Parses an external check. No agent runs it: the client updates its status by registering it
+/// again.
 fn read_check(api: &Api<'_>, mut fields: Fields, node: &str) -> Result<(String, Check), Refusal> {
     let (id, of) = (fields.text("CheckID")?, fields.text("Node")?);
     if !of.is_empty() && of != node {
@@ -94,7 +95,7 @@ fn read_check(api: &Api<'_>, mut fields: Fields, node: &str) -> Result<(String, 
     Ok((if id.is_empty() { check.name.clone() } else { id }, check))
 }
 
-/// Takes an instance, a check, or a host with all that is there away.
+/// Deregisters an instance, a check, or a host with everything on it.
 pub(crate) fn deregister(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusal> {
     allow(api)?;
     let mut fields = Fields::parse(call.request.body)?;
@@ -139,7 +140,7 @@ fn is_known(api: &mut Api<'_>, key: &Key) -> bool {
     }
 }
 
-/// What both requests may have beside their own fields.
+/// Consumes the fields that both requests share, and rejects unknown fields.
 fn end(api: &Api<'_>, mut fields: Fields) -> Result<(), Refusal> {
     check_datacenter(&fields.text("Datacenter")?, api.site)?;
     fields.ignore(&["WriteRequest", "Token", "Namespace", "Partition", "PeerName", "Locality"]);

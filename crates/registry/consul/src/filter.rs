@@ -1,8 +1,9 @@
-//! The expressions by which clients choose among results, such as
-//! `"blue" in Service.Tags and Service.Meta.version != "1"`.
+//! The filter expressions with which clients select results, such as `"blue" in Service.Tags and
+//! Service.Meta.version != "1"`.
 //!
-//! An expression is checked against the fields of what it is to choose from, so a wrong name is an
-//! error and not an empty answer. Source: the grammar of hashicorp/go-bexpr, whose language it is.
+//! An expression is validated against the fields of the result type, so a misspelled name gives an
+//! error instead of an empty result. Source: the grammar of hashicorp/go-bexpr, which defines the
+//! language.
 
 mod fields;
 mod parser;
@@ -15,19 +16,19 @@ use serde_json::Value;
 use std::cell::Cell;
 use thiserror::Error;
 
-/// An expression that holds for an object, or not.
+/// A parsed filter expression: a predicate on JSON objects.
 #[derive(Clone, Debug)]
 pub struct Filter {
     root: Expression,
 }
 
-/// Why an expression is none.
+/// Why an expression is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error("at character {at}: {why}")]
 pub struct Wrong {
-    /// Its place, from 1 on.
+    /// The position of the error, in characters, starting at 1.
     pub at: usize,
-    /// What is wrong there.
+    /// A description of the error.
     pub why: String,
 }
 
@@ -45,24 +46,24 @@ struct Match {
     path: Vec<String>,
     test: Test,
     is_negated: bool,
-    /// What the test says where there is no such field.
+    /// The result of the test if the field is absent.
     if_missing: bool,
 }
 
 #[derive(Clone, Debug)]
 enum Test {
     Is(Value),
-    /// A list has this text, a map this key, or a text this part.
+    /// A list contains this string, a map this key, or a string this substring.
     Has(String),
     IsEmpty,
     Matches(Regex),
 }
 
 impl Filter {
-    /// An expression on the instances of a service, as `/v1/health/service` has them.
+    /// Parses an expression on service instances, in the format of `/v1/health/service`.
     ///
     /// # Errors
-    /// If it is none, or goes beyond a limit.
+    /// If the expression is invalid or exceeds a limit.
     pub fn of_instances(text: &str) -> Result<Filter, Wrong> {
         Filter::parse(text, ENTRY)
     }
@@ -71,22 +72,22 @@ impl Filter {
         parser::parse(text, fields).map(|root| Filter { root })
     }
 
-    /// Whether it holds for this object.
+    /// Whether the object matches the expression.
     #[must_use]
     pub fn holds(&self, object: &Value) -> bool {
         self.root.holds(object, &Effort::default())
     }
 }
 
-/// How much text regular expressions have gone through for one request. A pattern can be made to take
-/// a microsecond for each byte, and everybody else waits in the meantime.
+/// Counts the bytes that regular expressions have scanned for one request. A crafted pattern can
+/// take a microsecond per byte, and all other requests wait in the meantime.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Effort {
     bytes: Cell<usize>,
 }
 
 impl Effort {
-    /// Whether it was too much. Then no answer is right.
+    /// Whether the limit was exceeded. If so, the result is invalid and the request must fail.
     pub(crate) fn is_too_much(&self) -> bool {
         self.bytes.get() > EFFORT_MAX_BYTES
     }
@@ -96,10 +97,11 @@ impl Effort {
     }
 }
 
-/// The names of 50,000 instances. The worst patterns take about a second for it.
+/// The scan limit, enough for the names of 50,000 instances. The worst patterns take about a second
+/// for this much.
 const EFFORT_MAX_BYTES: usize = 1 << 20;
 
-/// Those for which the expression holds; all if there is none.
+/// The items that match the filter, or all items if there is no filter.
 pub(crate) fn select<T: Serialize>(
     items: impl Iterator<Item = T>,
     filter: Option<&Filter>,
@@ -123,7 +125,7 @@ impl Expression {
 }
 
 impl Match {
-    /// With several objects on the way, one that fits is enough.
+    /// If the path passes through a list of objects, one matching object is enough.
     fn holds(&self, value: &Value, path: &[String], effort: &Effort) -> bool {
         let Some((name, rest)) = path.split_first() else {
             return self.test.holds(value, effort) != self.is_negated;

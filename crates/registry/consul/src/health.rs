@@ -1,4 +1,4 @@
-//! `/v1/health`: how hosts and instances are.
+//! `/v1/health`: the health of hosts and instances.
 
 use crate::api::{Api, Call, add_guard};
 use crate::contract::Reply;
@@ -9,7 +9,8 @@ use registry::Topic;
 use registry::model::Status;
 use registry::view::{Judgement, Listed, Standing};
 
-/// The instances of a service with their checks, or those alone that callers should use.
+/// Lists the instances of a service with their checks. With `?passing`, lists only the instances
+/// that clients should use.
 pub(crate) fn service(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusal> {
     let name = call.name("service name")?;
     let filter = call.filter(filter::ENTRY)?;
@@ -34,8 +35,9 @@ pub(crate) fn service(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refus
     Ok(Reply::Now(answer))
 }
 
-/// Whether `?passing` includes an instance. Consul leaves those out that warn. Those that are only
-/// offered because the registry doubts what it hears count as passing.
+/// Whether `?passing` includes an instance. As in Consul, instances with a warning are excluded.
+/// Instances that are offered only because the registry distrusts the failure reports count as
+/// passing.
 fn is_passing(listed: &Listed) -> bool {
     match listed.standing {
         Standing::Healthy => listed.instance.status == Status::Passing,
@@ -65,7 +67,7 @@ pub(crate) fn node(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusal>
     Ok(Reply::Now(api.indexed(call, index, call.json(&shapes))))
 }
 
-/// The checks of a service's instances, without those of their hosts.
+/// The checks of a service's instances, without the checks of their hosts.
 pub(crate) fn checks(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusal> {
     let name = call.name("service name")?;
     let filter = call.filter(filter::CHECK)?;
@@ -84,7 +86,7 @@ pub(crate) fn checks(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusa
     Ok(Reply::Now(api.indexed(call, view.index, call.json(&shapes))))
 }
 
-/// All checks with a status, or all checks.
+/// All checks with the given status, or all checks for `any`.
 pub(crate) fn state(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusal> {
     let name = call.name("check state")?;
     let filter = call.filter(filter::CHECK)?;

@@ -1,19 +1,23 @@
-//! Consul's key-value store, sessions and locks, kept in the nodes of an ensemble.
+//! Consul's key-value store, sessions and locks, stored in the znodes of an ensemble.
 //!
-//! [`Layout::plan`] says what operations on keys mean: which nodes must be read, then which writes do
-//! it, all or none. Its host has the connection to the ensemble; nothing here waits.
+//! [`Layout::plan`] translates operations on keys into the znodes that must be read, and then into
+//! the writes that apply the operations atomically. The host owns the connection to the ensemble.
+//! Nothing in this module blocks.
 //!
-//! # What it promises
-//! - Operations of one plan happen at one moment, or not at all. Each write names the versions of
-//!   all that was read, so nothing can come in between.
-//! - A key gets a holder only while the node of that session exists, and only from a state in which
-//!   nobody held it.
-//! - Each write of a key also touches all folders above it. So a folder's version says whether
-//!   anything below has changed, and its last change is the index of all keys in it.
+//! # Invariants
 //!
-//! Modules: `layout` has the paths, `record` what a key's node holds, `session` what a session's does,
-//! `view` is what was read, `operation` what clients want, `draft` and `apply` do that to the view, and
-//! `plan` makes writes of it.
+//! - The operations of one plan take effect atomically or not at all. The writes are conditional on
+//!   the versions of everything that was read, so a plan never overwrites a concurrent change.
+//! - A session acquires a lock only while the session's znode exists, and only if the key has no
+//!   holder. A session that has ended never gets a lock.
+//! - Each write of a key also updates all directory znodes above it. A directory's version
+//!   therefore shows whether anything below it has changed, and its last change is the index of all
+//!   keys in it.
+//!
+//! Modules: `layout` defines the paths, `record` the data of a key's znode, and `session` the data
+//! of a session's znode. `view` holds the results of reads, and `operation` defines the client
+//! operations. `draft` and `apply` execute the operations on a view, and `plan` turns the result
+//! into writes.
 
 mod apply;
 mod draft;

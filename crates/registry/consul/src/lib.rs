@@ -1,13 +1,25 @@
-//! Consul's HTTP API, answered from this agent's registry: requests in, answers out.
+//! Consul's HTTP API, served from this agent's registry. The crate maps requests to responses and
+//! does no I/O.
 //!
-//! Clients of Consul find services, register their own and report on them as before. What needs a
-//! quorum in Consul too, such as its key-value store, is [`Stored`] in an ensemble, if there is one.
-//! The host has the connections. It gives each [`Request`] to an [`Api`], and does the [`Act`]s that
-//! come out.
+//! Existing Consul clients can discover services, register their own and report their health.
+//! Features that also need a quorum in Consul, such as the key-value store, are [`Stored`] in an
+//! ensemble if one is configured. The host owns the connections. It passes each [`Request`] to an
+//! [`Api`], and performs the resulting [`Act`]s.
 //!
-//! Modules: `routes` lists all endpoints; `catalog`, `health`, `agent` and `provider` answer them;
-//! `stored` is about keys, sessions and locks, `shapes` is the JSON that clients read, `body` and `definition` is what they send, and `filter` the
-//! language by which they choose.
+//! # Invariants
+//!
+//! - The API never blocks. For a blocking query it returns [`Reply::Wait`], and the host waits.
+//! - A cached response is not rendered again while its index is unchanged. The [`Cache`] covers the
+//!   health of a service and the catalog's lists of instances, services and hosts.
+//! - An unknown field in a request body is an error, never silently ignored. The one exception is
+//!   the creation of a session, where Consul accepts unknown fields too.
+//!
+//! The [`kv`] module lists the invariants of keys, sessions and locks.
+//!
+//! Modules: `routes` lists the endpoints that are served from the registry, and modules such as
+//! `catalog`, `health`, `agent` and `provider` implement them. `stored` has the endpoints for keys,
+//! sessions and locks. `shapes` defines the JSON of responses, `body` and `definition` parse
+//! request bodies, and `filter` implements the filter language.
 
 mod absent;
 mod agent;

@@ -1,4 +1,4 @@
-//! Maintenance: a check that is critical until somebody takes it away, as in Consul.
+//! Maintenance mode. As in Consul, it is a check that stays critical until a client removes it.
 
 use crate::api::{Api, Call};
 use crate::contract::Reply;
@@ -7,13 +7,13 @@ use crate::provider::{allow, done, unknown};
 use crate::refusal::Refusal;
 use registry::model::{Check, Key, NODE_MAINTENANCE, SERVICE_MAINTENANCE, Status, Value};
 
-/// Of this host with all that runs here.
+/// Enables or disables maintenance for this host and all of its instances.
 pub(crate) fn node(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusal> {
     allow(api)?;
     set(api, call, NODE_MAINTENANCE.to_owned(), "Node Maintenance Mode", None)
 }
 
-/// Of one instance.
+/// Enables or disables maintenance for one instance.
 pub(crate) fn service(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusal> {
     allow(api)?;
     let id = call.name("service ID")?;
@@ -42,7 +42,7 @@ fn set(
         }
         return done();
     }
-    // The first reason stays, as in Consul.
+    // If maintenance is already enabled, the first reason is kept, as in Consul.
     if api.registry.own(&key).is_some() {
         return done();
     }

@@ -1,4 +1,4 @@
-//! Agents: this one, those that it knows, and how it joins and leaves them.
+//! The membership endpoints: this agent, the known members, joining and leaving.
 
 use crate::agent::own;
 use crate::api::{Api, Call};
@@ -11,7 +11,7 @@ use serde::Serialize;
 use serde_json::json;
 use std::collections::BTreeMap;
 
-/// This agent. Clients look for the data centre, the name and the version.
+/// Describes this agent. Clients read the datacenter, the name and the version from the response.
 pub(crate) fn this(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusal> {
     let (_, host) = own(api);
     let meta = host.as_ref().map(|host| &host.node.node.meta);
@@ -43,19 +43,20 @@ pub(crate) fn this(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusal>
     }))
 }
 
-/// All agents that this one knows: of its data centre, or with `wan` of the pool of all of them.
+/// Lists the known members of the LAN pool, or of the WAN pool with `?wan`.
 pub(crate) fn members(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusal> {
     let members = if is_wan(call) { &api.site.wide } else { &api.site.members };
     let shapes = members.iter().map(|member| MemberShape::new(member, &api.site.datacenter));
     call.plain(&shapes.collect::<Vec<_>>())
 }
 
-/// There is no leader. Clients ask for it to see whether the service works, and it does.
+/// Returns this agent's own address. There is no leader, but clients use this endpoint to test
+/// whether the service is available.
 pub(crate) fn leader(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusal> {
     call.plain(&address(&api.site.address, api.site.port))
 }
 
-/// All agents that answer.
+/// Lists the addresses of all agents that are alive or suspect.
 pub(crate) fn peers(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusal> {
     let alive =
         |member: &&Member| matches!(member.presence, Presence::Alive | Presence::Suspect { .. });
@@ -139,7 +140,7 @@ impl<'a> MemberShape<'a> {
             addr: &member.address,
             port: member.port,
             tags,
-            // Those of Serf, on which Consul rests. 2 is an agent that is about to leave.
+            // The status codes of Serf, Consul's gossip library. 2 means leaving.
             status: match member.presence {
                 Presence::Alive | Presence::Suspect { .. } => 1,
                 Presence::Left => 3,
@@ -155,5 +156,6 @@ impl<'a> MemberShape<'a> {
     }
 }
 
-/// The version of Consul whose clients' features work here. Some, such as Nomad, refuse older ones.
+/// The Consul version that the agent reports, whose client features work here. Some clients, such
+/// as Nomad, reject older versions.
 const CONSUL: &str = "1.20.0";

@@ -1,4 +1,4 @@
-//! What a client asks for beside the path: filters, order, and whether it waits for a change.
+//! The common query parameters: filters, sort order and blocking queries.
 
 use crate::contract::Request;
 use crate::refusal::Refusal;
@@ -8,32 +8,34 @@ use registry::view::NodeView;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// The parameters of a request that reads.
+/// The parameters of a read request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Options<'r> {
-    /// The client has the answer of this index, and waits for a later one. 0 if it does not wait.
+    /// The index that the client already has. The query blocks until there is a later one. 0 does
+    /// not block.
     pub(crate) index: u64,
-    /// For how long it waits.
+    /// How long the query may block.
     pub(crate) wait: Duration,
-    /// What an earlier answer was, where indexes do not say it.
+    /// The content hash that the client already has, for endpoints that block on a hash.
     pub(crate) hash: &'r str,
-    /// Only instances that work.
+    /// Return only passing instances.
     pub(crate) passing: bool,
-    /// Only instances with all of these.
+    /// Return only instances with all of these tags.
     pub(crate) tags: Vec<&'r str>,
-    /// Only hosts with all of this metadata.
+    /// Return only hosts with all of this metadata.
     pub(crate) node_meta: Vec<(&'r str, &'r str)>,
-    /// What is on this host comes first.
+    /// Sort the results on this host first.
     pub(crate) near: Option<&'r str>,
-    /// If that is this agent's: how far it is to the others. Between two others nobody measures it.
+    /// The round-trip times to other agents, if `near` is this agent. Times between two other
+    /// agents are not measured.
     pub(crate) distances: Option<&'r BTreeMap<String, Duration>>,
-    /// An expression; empty if there is none.
+    /// The filter expression, empty if there is none.
     pub(crate) filter: &'r str,
-    /// With line breaks, for people.
+    /// Whether to pretty-print the JSON.
     pub(crate) pretty: bool,
-    /// Whether the client wants to know how old the answer is.
+    /// Whether the client accepts a cached response, and so expects headers with its age.
     pub(crate) cached: bool,
-    /// Whether the client is content with an older state, where there is a newer one.
+    /// Whether the client accepts stale data.
     pub(crate) stale: bool,
 }
 
@@ -62,7 +64,8 @@ impl<'r> Options<'r> {
                 "cached" => options.cached = true,
                 "stale" => options.stale = true,
                 "consistent" => is_consistent = true,
-                // Such a request is about this agent, wherever its client looks for services.
+                // These requests refer to this agent, whichever datacenter the client uses for
+                // discovery.
                 "dc" if request.path.starts_with("/v1/agent/") => {}
                 "dc" => check_datacenter(value, site)?,
                 "ns" => check_default("ns", "namespaces", value)?,
@@ -72,7 +75,7 @@ impl<'r> Options<'r> {
                         "Invalid query parameter: \"peer\": there are no peers",
                     ));
                 }
-                // Those of single endpoints, and those that have no meaning here.
+                // Parameters that belong to individual endpoints, or that have no meaning here.
                 _ => {}
             }
         }
@@ -85,18 +88,18 @@ impl<'r> Options<'r> {
         Ok(options)
     }
 
-    /// Whether the client wants to hear of what is on this host.
+    /// Whether a host matches the client's `node-meta` filters.
     pub(crate) fn takes(&self, node: &NodeView) -> bool {
         let meta = &node.node.meta;
         self.node_meta.iter().all(|(key, value)| meta.get(*key).is_some_and(|has| has == value))
     }
 
-    /// Whether it has asked for instances with these tags. Consul does not look at their case.
+    /// Whether these tags include all requested tags. As in Consul, case is ignored.
     pub(crate) fn has_tags(&self, tags: &[String]) -> bool {
         self.tags.iter().all(|tag| tags.iter().any(|has| has.eq_ignore_ascii_case(tag)))
     }
 
-    /// Puts what is near the host that the client names before all else.
+    /// Sorts the items by their distance from the `near` host, if the client named one.
     pub(crate) fn sort<T>(&self, items: &mut [T], node: impl Fn(&T) -> &str) {
         let Some(near) = self.near else { return };
         let distance = |node: &str| {
@@ -108,7 +111,8 @@ impl<'r> Options<'r> {
     }
 }
 
-/// Whether a parameter names this data centre. The host asks others itself, if it has a way.
+/// Fails unless the name is empty or is the local datacenter. The host has already forwarded the
+/// request if it had a route to the named datacenter.
 pub(crate) fn check_datacenter(name: &str, site: &Site) -> Result<(), Refusal> {
     if name.is_empty() || name == site.datacenter {
         return Ok(());
@@ -132,7 +136,7 @@ fn wait(value: &str) -> Result<Duration, Refusal> {
     Ok(if wait.is_zero() { WAIT } else { wait.min(WAIT_MAX) })
 }
 
-/// A parameter that is on or off, and on if it has no value.
+/// Parses a boolean parameter. A parameter without a value is true.
 pub(crate) fn switch(name: &str, value: &str) -> Result<bool, Refusal> {
     match value {
         "" | "1" | "t" | "T" | "true" | "TRUE" | "True" => Ok(true),
@@ -141,7 +145,7 @@ pub(crate) fn switch(name: &str, value: &str) -> Result<bool, Refusal> {
     }
 }
 
-/// For how long a client waits if it does not say it. Consul's default.
+/// The default wait time of a blocking query, as in Consul.
 const WAIT: Duration = Duration::from_secs(300);
-/// The longest that a client may wait. Consul's limit.
+/// The maximum wait time of a blocking query, as in Consul.
 const WAIT_MAX: Duration = Duration::from_secs(600);

@@ -1,4 +1,5 @@
-//! `/v1/agent/service` and `/v1/agent/check`: providers on this host register what they offer.
+//! `/v1/agent/service` and `/v1/agent/check`: the endpoints with which providers on this host
+//! register their services.
 
 use crate::agent::{own, own_instances};
 use crate::api::{Api, Call};
@@ -43,8 +44,8 @@ pub(crate) fn register_service(api: &mut Api<'_>, call: &Call<'_>) -> Result<Rep
     done()
 }
 
-/// Whether a client may have these checks run. None of them may start a program, so nobody gets a
-/// shell on a host by reaching the agent's port.
+/// Rejects script checks unless the request is from the operator's files, so that access to the
+/// agent's port never gives a shell on the host.
 pub(crate) fn allow_checks(call: &Call<'_>, checks: &[Definition]) -> Result<(), Refusal> {
     let is_program = |check: &Definition| matches!(check.kind, Kind::Script { .. });
     if call.request.is_operators || !checks.iter().any(is_program) {
@@ -75,7 +76,7 @@ pub(crate) fn register(
     Ok(())
 }
 
-/// Takes an instance away, with its checks.
+/// Deregisters an instance and its checks.
 pub(crate) fn deregister_service(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusal> {
     allow(api)?;
     let id = call.name("service ID")?;
@@ -98,7 +99,7 @@ pub(crate) fn checks_of(api: &mut Api<'_>, id: &str) -> Vec<String> {
     checks.map(|check| check.id.clone()).collect()
 }
 
-/// Takes a check on this host away, and stops it.
+/// Deregisters a check on this host and stops it.
 pub(crate) fn remove_check(api: &mut Api<'_>, id: String) -> Result<(), Refusal> {
     let key = Key::Check(api.site.name.clone(), id.clone());
     if api.registry.own(&key).is_none() {
@@ -109,7 +110,7 @@ pub(crate) fn remove_check(api: &mut Api<'_>, id: String) -> Result<(), Refusal>
     Ok(())
 }
 
-/// An instance out of a request: its id, what it is, and its checks.
+/// Parses an instance from a request: its id, its definition and its checks.
 fn read_service(mut fields: Fields) -> Result<(String, Service, Vec<Definition>), Refusal> {
     let name = fields.text("Name")?;
     let id = fields.text("ID")?;
@@ -126,7 +127,8 @@ fn read_service(mut fields: Fields) -> Result<(String, Service, Vec<Definition>)
     Ok((id, service, checks.collect::<Result<_, _>>()?))
 }
 
-/// What an instance has, wherever it is registered, but for its name.
+/// Parses the fields of an instance that the agent and catalog endpoints share. The name is left
+/// empty.
 pub(crate) fn service_fields(fields: &mut Fields) -> Result<Service, Refusal> {
     for name in ["Proxy", "Connect"] {
         if fields.is_set(name) {
@@ -159,7 +161,7 @@ fn weights(fields: &mut Fields) -> Result<Weights, Refusal> {
         Weights { passing: fields.number("Passing")?, warning: fields.number("Warning")? };
     fields.end()?;
     if weights == (Weights { passing: 0, warning: 0 }) {
-        // The client for Go sends these for a host without an agent, if nobody has set any.
+        // The Go client sends zero weights for a host without an agent if none were set.
         return Ok(Weights::default());
     }
     if weights.passing == 0 {
@@ -168,7 +170,8 @@ fn weights(fields: &mut Fields) -> Result<Weights, Refusal> {
     Ok(weights)
 }
 
-/// Keys of metadata stand in addresses and filters, so Consul takes few characters there.
+/// Validates metadata keys. They appear in URLs and filters, so Consul allows only a few
+/// characters.
 pub(crate) fn check_meta(meta: &BTreeMap<String, String>) -> Result<(), Refusal> {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || c == '_' || c == '-';
     match meta.keys().find(|key| key.is_empty() || !key.chars().all(is_plain)) {
@@ -190,7 +193,7 @@ pub(crate) fn allow(api: &Api<'_>) -> Result<(), Refusal> {
     ))
 }
 
-/// Some clients look for these words of Consul's.
+/// The error for an unknown id, in Consul's wording, since some clients match on it.
 pub(crate) fn unknown(what: &str, id: &str) -> Refusal {
     let text = format!(
         "Unknown {what} ID {id:?}. Ensure that the {what} ID is passed, not the {what} name."
@@ -198,7 +201,7 @@ pub(crate) fn unknown(what: &str, id: &str) -> Refusal {
     Refusal::new(404, text)
 }
 
-/// Consul answers a successful write with nothing.
+/// The response to a successful write, which has an empty body as in Consul.
 pub(crate) fn done() -> Result<Reply, Refusal> {
     Ok(Reply::Now(Answer { status: 200, headers: Vec::new(), body: Bytes::new() }))
 }

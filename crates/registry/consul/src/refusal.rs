@@ -1,14 +1,14 @@
-//! Why a request is refused: a status that clients take for an error, and a text for people.
+//! Why a request is rejected: an HTTP error status and a human-readable message.
 
 use crate::contract::Answer;
 use registry::Refused;
 use thiserror::Error;
 
-/// A request that is not done.
+/// The rejection of a request.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error("{text}")]
 pub(crate) struct Refusal {
-    /// Of HTTP.
+    /// The HTTP status code.
     pub(crate) status: u16,
     pub(crate) text: String,
 }
@@ -18,7 +18,7 @@ impl Refusal {
         Refusal { status, text: text.into() }
     }
 
-    /// The client has sent something wrong.
+    /// A rejection with status 400, for an invalid request.
     pub(crate) fn bad(text: impl Into<String>) -> Refusal {
         Refusal::new(400, text)
     }
@@ -37,7 +37,7 @@ impl From<Refused> for Refusal {
             | Refused::Large { .. }
             | Refused::Mismatch => 400,
             Refused::Unknown(_) => 404,
-            // Consul has no such limits. Its clients take this for a server that is too busy.
+            // Consul has no such limits. Its clients treat 503 as an overloaded server.
             Refused::Instances { .. } | Refused::Records | Refused::Behind(_) => 503,
         };
         Refusal::new(status, refused.to_string())

@@ -1,4 +1,4 @@
-//! `/v1/agent/check`: single checks, and what providers report for those with a time to live.
+//! `/v1/agent/check`: registration of individual checks, and status reports for TTL checks.
 
 use crate::api::{Api, Call};
 use crate::body::Fields;
@@ -8,7 +8,7 @@ use crate::provider::{allow, allow_checks, done, register, remove_check, unknown
 use crate::refusal::Refusal;
 use registry::model::{Key, Status, Value};
 
-/// Registers a check of this host, or of an instance that is there.
+/// Registers a check for this host, or for an instance that is already registered.
 pub(crate) fn register_check(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusal> {
     allow(api)?;
     let mut check = definition::read(Fields::parse(call.request.body)?)?;
@@ -47,7 +47,7 @@ pub(crate) fn fail(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusal>
     noted(api, call, Status::Critical)
 }
 
-/// The same with a status and a longer output in the body.
+/// Reports the status of a TTL check with a request body, which allows a longer output.
 pub(crate) fn update(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusal> {
     let mut fields = Fields::parse(call.request.body)?;
     let (status, output) = (fields.text("Status")?, fields.text("Output")?);
@@ -78,7 +78,8 @@ fn report(
             let text = format!("CheckID {id:?} does not have associated TTL");
             return Err(Refusal::new(500, text));
         }
-        // With older versions of Consul, clients know by these words that they must register again.
+        // Clients written for older Consul versions match on this wording to detect that they must
+        // register again.
         None => {
             let Refusal { status, text } = unknown("check", id);
             let text = format!("{text} CheckID {id:?} does not have associated TTL");

@@ -1,4 +1,9 @@
-//! All endpoints: which method and path leads to which function.
+//! The routing table of the endpoints that are served from the registry: it maps a method and a
+//! path to a handler.
+//!
+//! Other endpoints are routed elsewhere. `stored` has those for keys, sessions and transactions,
+//! and `absent` lists the unsupported ones. The `agent` crate itself serves `/v1/agent/metrics`,
+//! `/v1/operator/keyring` and the paths under `/v1/quorate/`.
 
 use crate::api::{Api, Call};
 use crate::contract::Reply;
@@ -7,27 +12,27 @@ use crate::{
     agent, catalog, coordinates, external, health, maintenance, membership, provider, reports,
 };
 
-/// Answers the requests to one path.
+/// The handler of one endpoint.
 pub(crate) type Endpoint = fn(&mut Api<'_>, &Call<'_>) -> Result<Reply, Refusal>;
 
-/// An endpoint.
+/// One entry of the routing table.
 pub(crate) struct Route {
     pub(crate) method: &'static str,
-    /// One that ends with `/` is followed by a name.
+    /// The path. If it ends with `/`, a name follows it.
     pub(crate) path: &'static str,
     pub(crate) endpoint: Endpoint,
 }
 
-/// What a path leads to.
+/// The result of routing a request.
 pub(crate) enum Found<'p> {
-    /// This endpoint, with the rest of the path.
+    /// The handler, with the rest of the path.
     Endpoint(Endpoint, &'p str),
-    /// It has only this method.
+    /// The path exists, but supports only this method.
     OtherMethod(&'static str),
     Nothing,
 }
 
-/// The first route that fits decides.
+/// Routes a request. The first route whose path matches wins.
 pub(crate) fn find<'p>(method: &str, path: &'p str) -> Found<'p> {
     let fits = |route: &'static Route| {
         let rest = path.strip_prefix(route.path)?;
@@ -48,7 +53,8 @@ const fn put(path: &'static str, endpoint: Endpoint) -> Route {
     Route { method: "PUT", path, endpoint }
 }
 
-/// Those that clients call most come first, and a longer path before one that it begins with.
+/// The routes. The most frequently used are first, and a path precedes any shorter path that is its
+/// prefix.
 pub(crate) const ROUTES: &[Route] = &[
     get("/v1/health/service/", health::service),
     get("/v1/catalog/service/", catalog::service),

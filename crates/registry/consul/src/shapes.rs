@@ -1,4 +1,4 @@
-//! The JSON that clients read. Fields and their order are Consul's.
+//! The JSON of responses. The fields and their order are Consul's.
 
 use crate::span;
 use registry::model::{Endpoint, Service, Status, is_maintenance};
@@ -63,7 +63,7 @@ pub(crate) struct ServiceShape<'a> {
     enable_tag_override: bool,
     create_index: u64,
     modify_index: u64,
-    /// Only where an agent speaks of its own.
+    /// Set only by the `/v1/agent` endpoints.
     #[serde(skip_serializing_if = "Option::is_none")]
     datacenter: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -92,13 +92,13 @@ impl<'a> ServiceShape<'a> {
         }
     }
 
-    /// As its own agent says it.
+    /// The instance as the `/v1/agent` endpoints return it.
     pub(crate) fn own(instance: &'a Instance, datacenter: &'a str) -> ServiceShape<'a> {
         ServiceShape { datacenter: Some(datacenter), ..ServiceShape::new(instance) }
     }
 }
 
-/// An instance with its host in one, as the catalog has it.
+/// An instance and its host, flattened into one object as in the catalog.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub(crate) struct ServiceNodeShape<'a> {
@@ -152,7 +152,7 @@ impl<'a> ServiceNodeShape<'a> {
     }
 }
 
-/// An instance with its host and all checks that bear on it.
+/// An instance with its host and all checks that affect it.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub(crate) struct EntryShape<'a> {
@@ -162,8 +162,9 @@ pub(crate) struct EntryShape<'a> {
 }
 
 impl<'a> EntryShape<'a> {
-    /// An instance that is offered although it seems to fail has checks that say so, with the status
-    /// `passing`: many clients look at each check, and would not call it otherwise.
+    /// If an instance is offered although it appears to fail, its critical checks are reported as
+    /// `passing`, with an explanation in the output. Many clients inspect each check and would
+    /// otherwise skip the instance.
     pub(crate) fn new(listed: &'a Listed, datacenter: &'a str) -> EntryShape<'a> {
         let instance = &*listed.instance;
         let mut checks = checks_of(instance);
@@ -175,7 +176,7 @@ impl<'a> EntryShape<'a> {
     }
 }
 
-/// The checks of an instance's host, and its own.
+/// The checks of an instance's host, followed by the instance's own checks.
 pub(crate) fn checks_of(instance: &Instance) -> Vec<CheckShape<'_>> {
     let host =
         instance.node.checks.iter().map(|check| CheckShape::new(&instance.node, None, check));
@@ -261,12 +262,12 @@ impl WeightsShape {
     }
 }
 
-/// The addresses of an instance by their tags.
+/// The tagged addresses of an instance.
 #[derive(Clone, Copy, Debug)]
 struct Endpoints<'a> {
     tagged: &'a BTreeMap<String, Endpoint>,
-    /// The address itself, if it is one of IP, and the tags that Consul's agents give it. Where one of
-    /// them has another address, that counts.
+    /// The instance's own address, if it is an IP address, with the tags that Consul's agents add
+    /// for it. An explicit address for one of those tags takes precedence.
     own: Option<([&'static str; 2], EndpointShape<'a>)>,
 }
 

@@ -1,67 +1,67 @@
-//! What the API tells clients of this agent and of the others.
+//! The information that the API reports about this agent and the other members.
 
 use registry::Presence;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// This agent, and whom it knows. The host keeps it up to date.
+/// This agent and the members that it knows. The host keeps it up to date.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Site {
-    /// The data centre of this agent.
+    /// The datacenter of this agent.
     pub datacenter: String,
-    /// This agent's name, which is also its host's.
+    /// This agent's name, which is also the name of its host.
     pub name: String,
-    /// Stays when the host gets another name.
+    /// The host's node ID, in UUID format.
     pub id: String,
-    /// Where others reach this host.
+    /// The address at which other agents reach this host.
     pub address: String,
-    /// Of the gossip between agents.
+    /// The gossip port.
     pub port: u16,
-    /// Of this program.
+    /// The version of Quorate.
     pub version: String,
-    /// What clients may do.
+    /// The permissions of clients.
     pub allowed: Allowed,
-    /// All agents that the gossip layer knows, this one among them.
+    /// All agents that the gossip layer knows, including this one.
     pub members: Vec<Member>,
-    /// The agents of all data centres that know each other. Empty if this one is not among them.
+    /// The members of the WAN pool. Empty if this agent is not in that pool.
     pub wide: Vec<Member>,
-    /// The names of the other data centres.
+    /// The names of the other datacenters.
     pub others: Vec<String>,
-    /// How long answers of these members take, by their names, those of other data centres too. This
-    /// agent itself is at zero.
+    /// The round-trip time to each LAN and WAN member, by name. It is zero for this agent.
     pub distances: BTreeMap<String, Duration>,
 }
 
-/// What clients may do besides reading. They never define scripts: nobody gets a shell on a host by
-/// reaching the agent's port.
+/// The permissions of clients beyond reading. Clients can never define script checks, so access to
+/// the agent's port never gives a shell on the host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Allowed {
-    /// Register services and checks on this host, report on them, and put them into maintenance.
+    /// Register services and checks on this host, report their status, and put them into
+    /// maintenance mode.
     pub providers: bool,
     /// Register other hosts and their services in the catalog.
     pub catalog: bool,
-    /// Join agents, let them leave, and reload the configuration.
+    /// Join agents, make agents leave, and reload the configuration.
     pub membership: bool,
 }
 
 impl Default for Allowed {
-    /// All of it, as in Consul.
+    /// Allows everything, as Consul does.
     fn default() -> Allowed {
         Allowed { providers: true, catalog: true, membership: true }
     }
 }
 
-/// An agent.
+/// An agent in a gossip pool.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Member {
     /// Its name.
     pub name: String,
-    /// An IP address.
+    /// Its IP address.
     pub address: String,
-    /// Of its gossip.
+    /// Its gossip port.
     pub port: u16,
-    /// Whether it answers.
+    /// Whether it is alive, suspect, failed or has left.
     pub presence: Presence,
-    /// What it says of itself.
+    /// The tags that it advertises.
     pub tags: BTreeMap<String, String>,
 }

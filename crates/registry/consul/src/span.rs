@@ -1,8 +1,8 @@
-//! Durations as Go programs write them, such as `1m30s`: Consul's clients send and read these.
+//! Durations in Go's format, such as `1m30s`, which Consul's clients send and parse.
 
 use std::time::Duration;
 
-/// The duration in nanoseconds; less than 0 if it has a minus sign. `None` if it is not one.
+/// Parses a duration into nanoseconds, negative if it has a minus sign. `None` if it is invalid.
 pub(crate) fn parse(text: &str) -> Option<i64> {
     let (sign, mut rest) = match text.strip_prefix('-') {
         Some(rest) => (-1, rest),
@@ -26,7 +26,7 @@ pub(crate) fn parse(text: &str) -> Option<i64> {
     Some(sign * sum)
 }
 
-/// So many units, perhaps with a fraction.
+/// Converts a decimal number of units, each `size` nanoseconds long, into nanoseconds.
 fn part(number: &str, size: i64) -> Option<i64> {
     let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
     if whole.is_empty() && fraction.is_empty() || fraction.contains('.') {
@@ -42,7 +42,7 @@ fn part(number: &str, size: i64) -> Option<i64> {
     Some(sum)
 }
 
-/// The text that means this duration. Parts below a millisecond are left out.
+/// Formats a duration, truncated to milliseconds.
 pub(crate) fn format(span: Duration) -> String {
     let (seconds, ms) = (span.as_secs(), span.subsec_millis());
     if seconds == 0 && ms > 0 {
@@ -59,7 +59,7 @@ pub(crate) fn format(span: Duration) -> String {
     text + &format!("{}{}s", seconds % 60, fraction.trim_end_matches('0').trim_end_matches('.'))
 }
 
-/// In nanoseconds.
+/// The units, each with its length in nanoseconds.
 const UNITS: [(&str, i64); 8] = [
     ("ns", 1),
     ("us", 1_000),

@@ -1,7 +1,8 @@
-//! What Consul keeps in its servers, and agents in an ensemble: keys, sessions and locks.
+//! The endpoints for keys, sessions and locks. Consul stores these in its servers, and Quorate in
+//! an ensemble.
 //!
-//! [`Stored::read`] says what a request wants, its host does that, and the methods of [`Stored`] make
-//! the answer. The host has the connection to the ensemble.
+//! [`Stored::read`] parses a request into a task, the host executes the task, and the methods of
+//! [`Stored`] build the response. The host owns the connection to the ensemble.
 
 mod keys;
 mod sessions;
@@ -20,74 +21,74 @@ use serde::Serialize;
 use std::borrow::Cow;
 use std::time::Duration;
 
-/// A request that only an ensemble can answer.
+/// A request that only an ensemble can serve.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Stored {
-    /// What to do.
+    /// The task to execute.
     pub task: Task,
-    /// If the client waits for a change.
+    /// Set if the request is a blocking query.
     pub wait: Option<Wait>,
-    /// Whether it is content with what one server knows.
+    /// Whether the client accepts possibly stale data from a single server.
     pub is_stale: bool,
     form: Form,
     is_pretty: bool,
 }
 
-/// What a request wants of the ensemble.
+/// The work that a request needs from the ensemble.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Task {
-    /// These operations, all or none. [`Stored::outcome`] answers.
+    /// Apply these operations atomically. Respond with [`Stored::outcome`].
     Operations(Vec<Operation>),
-    /// A new session. [`Stored::created`] answers.
+    /// Create a session. Respond with [`Stored::created`].
     CreateSession(Session),
-    /// The end of the session with this id. [`Stored::ended`] answers.
+    /// End the session with this id. Respond with [`Stored::ended`].
     EndSession(String),
-    /// A longer life for the session with this id. [`Stored::sessions`] answers.
+    /// Renew the session with this id. Respond with [`Stored::sessions`].
     RenewSession(String),
-    /// All sessions, or some. [`Stored::sessions`] answers.
+    /// List the selected sessions. Respond with [`Stored::sessions`].
     Sessions(Which),
 }
 
-/// Which sessions a client wants to see.
+/// Which sessions to list.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Which {
-    /// All.
+    /// All sessions.
     All,
-    /// The one with this id.
+    /// The session with this id.
     Id(String),
-    /// Those of this host.
+    /// The sessions of this host.
     Node(String),
 }
 
-/// A client has the answer of an index, and waits for a later one.
+/// The parameters of a blocking query.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Wait {
-    /// What it has.
+    /// The index that the client already has. The query blocks until there is a later one.
     pub index: u64,
-    /// For how long it waits.
+    /// How long the query may block.
     pub time: Duration,
 }
 
-/// The form of an answer.
+/// The format of a response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Form {
     /// Keys in JSON.
     Entries,
-    /// A value alone.
+    /// The raw value.
     Value,
-    /// Names in JSON, each up to the next separator behind so many bytes.
+    /// Key names in JSON, each cut after the first separator that follows `start` bytes.
     Names {
         start: usize,
         separator: String,
     },
-    /// Whether something was done.
+    /// `true` or `false`, for whether the write succeeded.
     Success,
     Transaction,
     Sessions,
 }
 
 impl Stored {
-    /// What a request wants of the ensemble. `None` if it is not about what is kept there.
+    /// Parses a request. `None` if its endpoint does not need an ensemble.
     #[must_use]
     pub fn read(request: &Request<'_>, site: &Site, now: Time) -> Option<Result<Stored, Answer>> {
         let route = ROUTES.iter().find(|route| {
@@ -98,7 +99,7 @@ impl Stored {
         Some(read(request, route, rest, site, now))
     }
 
-    /// The answer if the ensemble could not do it. Clients try again at the status 500.
+    /// The response for a task that the ensemble could not execute. Clients retry after status 500.
     #[must_use]
     pub fn failed(status: u16, why: &str) -> Answer {
         Answer::text(status, why)
@@ -109,7 +110,7 @@ impl Stored {
     }
 }
 
-/// Says what a request wants, and how it is answered. What follows the path comes second.
+/// Parses a request into its task and response format. The second argument is the rest of the path.
 type ReadRequest = fn(&Request<'_>, &str, &Site) -> Result<(Task, Form), Answer>;
 
 /// An endpoint.
@@ -154,9 +155,9 @@ pub(crate) const ROUTES: &[Route] = &[
     route("/v1/session/list", &["GET"], sessions::list),
 ];
 
-/// Adds the headers that clients expect.
+/// Adds the index and leader headers that clients expect.
 fn indexed(mut answer: Answer, index: u64) -> Answer {
-    // With 0 a client would never wait.
+    // A client that received index 0 would never block.
     answer.headers.push(("X-Consul-Index", Cow::Owned(index.max(1).to_string())));
     led(answer)
 }
@@ -167,13 +168,13 @@ fn led(mut answer: Answer) -> Answer {
     answer
 }
 
-/// The value is too long, with Consul's words.
+/// The error for an oversized value, in Consul's wording.
 fn too_large(length: usize) -> Answer {
     let text = format!("Request body({length} bytes) too large, max size: {VALUE_MAX} bytes.");
     Answer::text(413, &text)
 }
 
-/// Refuses a key, or the start of one, that is too long.
+/// Rejects a key or prefix that exceeds the limits.
 fn usable(key: &str) -> Result<String, Answer> {
     if Layout::takes(key) {
         return Ok(key.to_owned());
@@ -190,5 +191,5 @@ fn empty() -> Bytes {
     Bytes::new()
 }
 
-/// The longest value of a key, in bytes. Consul's limit.
+/// The maximum size of a value, in bytes, as in Consul.
 const VALUE_MAX: usize = 512 << 10;

@@ -1,4 +1,4 @@
-//! Requests to one agent, and the answers that its clients get.
+//! Tests that send requests to one agent and check the responses.
 
 mod reading;
 mod stored;
@@ -13,7 +13,7 @@ use registry::{Config, Input, Output, Presence, Registry};
 use std::fmt::Write;
 use std::time::Duration;
 
-/// An agent named `a1`, in data centre `east`.
+/// An agent named `a1`, in the datacenter `east`.
 pub(crate) struct Agent {
     registry: Registry,
     cache: Cache,
@@ -61,7 +61,7 @@ impl Agent {
         Agent { registry, cache: Cache::default(), site, now, out, acts: Vec::new() }
     }
 
-    /// With a service `web` of two instances, one of them with a check.
+    /// An agent with two instances of the service `web`, one of which has a check.
     fn with_services() -> Agent {
         let mut agent = Agent::new();
         let first = r#"{"ID":"web-1","Name":"web","Tags":["blue","v2"],"Port":8080,
@@ -93,7 +93,7 @@ impl Agent {
         self.ask("GET", target, "")
     }
 
-    /// The membership has news of a host.
+    /// Delivers a membership update about a host.
     fn member(&mut self, name: &str, presence: Presence) {
         let input = Input::Member { name: name.into(), presence };
         self.registry.handle(self.now, input, &mut self.out);
@@ -114,7 +114,7 @@ fn header<'a>(answer: &'a Answer, name: &str) -> Option<&'a str> {
     answer.headers.iter().find(|(other, _)| *other == name).map(|(_, value)| &**value)
 }
 
-/// Asks for each of these, and compares status and body.
+/// Sends each request, and compares the statuses and bodies with `expected`.
 fn check(agent: &mut Agent, targets: &[&str], expected: Expect) {
     let mut all = String::new();
     for target in targets {

@@ -1,8 +1,8 @@
-//! What an answer costs: `cargo run --release -p dns --example queries`.
+//! Measures the cost of a DNS response: `cargo run --release -p dns --example queries`.
 //!
-//! Callers ask for services with 10 instances, each on a host of its own and one after the other on
-//! one thread. The time is that for which the thread had a processor: others on the machine do not
-//! matter.
+//! The queries run sequentially on one thread, against services with 10 instances, each on its own
+//! host. The measurement uses the thread's CPU time, so other load on the machine does not affect
+//! it.
 
 #![allow(clippy::unwrap_used, reason = "what is missing ends it")]
 
@@ -44,7 +44,7 @@ fn main() {
 
 fn registry() -> Registry {
     let mut registry = Registry::new(Config::new("measured", 1), Time::ZERO, Rng::new(1));
-    // It is alone, and need not wait for others.
+    // The agent has no peers, so skip its startup wait for them.
     registry.handle(Time::from_millis(10_000), Input::TimerExpired, &mut Vec::new());
     for host in 0..SERVICES * INSTANCES {
         let node = format!("host-{host}");
@@ -64,7 +64,7 @@ fn registry() -> Registry {
     registry
 }
 
-/// A query from a client that takes so many bytes, or without EDNS.
+/// Builds a query that advertises an EDNS payload size of `bytes_max`, or has no EDNS if that is 0.
 fn query(name: &str, kind: u8, bytes_max: u16) -> Vec<u8> {
     let has_edns = u8::from(bytes_max > 0);
     let mut query = vec![0, 1, 1, 0, 0, 1, 0, 0, 0, 0, 0, has_edns];
@@ -80,7 +80,7 @@ fn query(name: &str, kind: u8, bytes_max: u16) -> Vec<u8> {
     query
 }
 
-/// For how long this thread has had a processor.
+/// The CPU time that this thread has used.
 fn cpu_time() -> Duration {
     let stat = std::fs::read_to_string("/proc/self/schedstat").unwrap();
     Duration::from_nanos(stat.split(' ').next().unwrap().parse().unwrap())

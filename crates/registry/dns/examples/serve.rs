@@ -1,8 +1,8 @@
-//! A name server to try with `dig`: `cargo run -p dns --example serve`, then
-//! `dig @127.0.0.1 -p 8600 web.service.consul SRV`.
+//! A DNS server to try with `dig`: `cargo run -p dns --example serve`, then `dig @127.0.0.1 -p 8600
+//! web.service.consul SRV`.
 //!
-//! It knows two hosts, an instance of `web` on each, and 40 of `many`. An agent does the same with
-//! its registry, and without a thread that waits for one connection at a time.
+//! It has two hosts with one instance of `web` each, and 40 instances of `many`. A real agent does
+//! the same with its own registry, but is not limited to one TCP connection at a time.
 
 #![allow(clippy::unwrap_used, reason = "what is missing ends it")]
 #![allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "it is a host of the core")]
@@ -28,7 +28,7 @@ fn main() -> Result<()> {
     let connected = Arc::clone(&agent);
     std::thread::spawn(move || {
         for stream in listener.incoming() {
-            // A caller that goes away harms nobody else.
+            // An error on one connection does not affect other clients.
             drop(stream.and_then(|stream| serve(stream, &connected)));
         }
     });
@@ -60,7 +60,7 @@ fn answer(agent: &Agent, transport: Transport, query: &[u8]) -> Option<Vec<u8>> 
 
 fn registry() -> Registry {
     let mut registry = Registry::new(Config::new("host-1", 1), Time::ZERO, Rng::new(1));
-    // It is alone, and need not wait for others.
+    // The agent has no peers, so skip its startup wait for them.
     registry.handle(Time::from_millis(10_000), Input::TimerExpired, &mut Vec::new());
     let mut register = |key, value| {
         registry.register(Time::ZERO, &[(key, value)], &mut Vec::new()).unwrap();

@@ -1,7 +1,7 @@
-//! Finds hosts and services by what DNS leaves of their names, and hosts by their addresses.
+//! Finds hosts and services by case-insensitive name, and hosts by address.
 //!
-//! DNS does not tell upper from lower case, and registered names do. So a name without capitals is
-//! looked up as it is, and the others through this index. It is made again when it is needed and the
+//! DNS names are case-insensitive, but registered names are not. A lowercase name is looked up
+//! directly, and names with capitals through this index. The index is rebuilt on demand after the
 //! registry has changed, which takes about a millisecond for 10,000 hosts.
 
 use crate::place::Place;
@@ -13,21 +13,22 @@ use std::sync::Arc;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Index {
-    /// What the rest was made of.
+    /// The registry data from which the index was built.
     names: Arc<Names>,
     nodes: Arc<Nodes>,
-    /// Services with capitals, by their names without.
+    /// The service names that contain capitals, by their lowercase form.
     services: BTreeMap<String, String>,
-    /// The same for hosts, with their places in the list.
+    /// The positions in `nodes` of the hosts whose names contain capitals, by their lowercase
+    /// names.
     hosts: BTreeMap<String, usize>,
-    /// Names above hosts that have a dot in theirs.
+    /// The parent names of hosts whose names contain dots.
     above: BTreeSet<String>,
     addresses: BTreeMap<IpAddr, Vec<usize>>,
 }
 
 impl Index {
-    /// The service of this name in lower case. Among several the one that is written so counts, then
-    /// the first one. Empty if there is none.
+    /// The service with this lowercase name. If several match, an exact match wins, and otherwise
+    /// the first. The view is empty if none matches.
     pub(crate) fn service(&mut self, registry: &mut Registry, name: &str) -> Arc<ServiceView> {
         let service = registry.service(name);
         if !service.instances.is_empty() {
@@ -44,7 +45,7 @@ impl Index {
         }
     }
 
-    /// The host of this name in lower case.
+    /// The host with this lowercase name.
     pub(crate) fn node(&mut self, registry: &mut Registry, name: &str) -> Option<Arc<NodeView>> {
         let (_, nodes) = registry.nodes();
         if let Ok(at) = nodes.binary_search_by(|node| node.name.as_str().cmp(name)) {
@@ -54,7 +55,7 @@ impl Index {
         self.hosts.get(name).map(|at| Arc::clone(&self.nodes[*at]))
     }
 
-    /// Whether a host's name ends with a dot and this one.
+    /// Whether some host's name ends with a dot followed by `name`.
     pub(crate) fn is_above_node(&mut self, registry: &mut Registry, name: &str) -> bool {
         self.update(registry.nodes().1);
         self.above.contains(name)
@@ -89,7 +90,8 @@ impl Index {
     }
 }
 
-/// What belongs to names with capitals, by those names without. The first one counts.
+/// Maps the lowercase form of each name that contains capitals to its value. On a collision the
+/// first name wins.
 fn folded<'a, T>(names: impl Iterator<Item = (&'a String, T)>) -> BTreeMap<String, T> {
     let mut folded = BTreeMap::new();
     for (name, value) in names.filter(|(name, _)| name.bytes().any(|b| b.is_ascii_uppercase())) {

@@ -1,13 +1,26 @@
-//! The registry's DNS face: the bytes of a query in, the bytes of its answer out.
+//! The registry's DNS interface. It maps the bytes of a query to the bytes of its response, and
+//! does no I/O.
 //!
-//! [`NameServer`] answers for one domain, `consul` by default, with the names that Consul has in it.
-//! It asks nobody else: what is outside of its domain is refused. Modules, from the bytes up: `query`
-//! reads a message and `reply` writes one, `question` finds out what a name stands for, `place` where
-//! something can be reached, `index` finds hosts and services by more than their exact names,
-//! `service` has the records of services and `server` all others.
+//! [`NameServer`] is authoritative for one domain, `consul` by default, and serves the same names
+//! in it as Consul.
 //!
-//! Sources: RFC 1035 (messages), 2308 (negative answers), 2782 (SRV), 6891 (EDNS), 8020 (names
-//! above others exist).
+//! # Invariants
+//!
+//! - The server never recurses or queries another server. It refuses names outside its domain,
+//!   except for reverse lookups.
+//! - It never replies to a DNS response.
+//! - It never confuses one registered name with another. Names are compared as they were
+//!   registered, ignoring only ASCII case.
+//! - While its agent may have only a partial view of the registry, it never reports an unknown host
+//!   or service as nonexistent. It returns SERVFAIL instead.
+//!
+//! Modules, from the wire format up: `query` parses a message and `reply` writes one. `question`
+//! interprets the queried name, and `place` finds the addresses of a host or an instance. `index`
+//! finds hosts and services by case-insensitive name or by address. `service` writes the records of
+//! services, and `server` all other records.
+//!
+//! Sources: RFC 1035 (messages), 2308 (negative responses), 2782 (SRV), 6891 (EDNS), 8020 (the
+//! ancestors of an existing name exist).
 
 mod index;
 mod place;

@@ -1,10 +1,10 @@
-//! Where a host or an instance can be reached.
+//! The addresses at which a host or an instance can be reached.
 
 use crate::zone;
 use registry::view::{Instance, NodeView};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-/// Addresses of both families, or a name that somebody else's DNS knows.
+/// An IPv4 and an IPv6 address, or a host name that must be resolved separately.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Place<'a> {
     pub v4: Option<Ipv4Addr>,
@@ -18,7 +18,7 @@ impl<'a> Place<'a> {
         Place::new(&node.node.address, FAMILIES.map(tagged))
     }
 
-    /// That of the instance itself, if it has one, else that of its host.
+    /// The instance's own address if it has one, and otherwise its host's.
     pub(crate) fn of_instance(instance: &'a Instance) -> Place<'a> {
         let service = &instance.service;
         if service.address.is_empty() {
@@ -28,7 +28,7 @@ impl<'a> Place<'a> {
         Place::new(&service.address, FAMILIES.map(tagged))
     }
 
-    /// Nothing but an address.
+    /// A single IP address.
     pub(crate) fn at(address: IpAddr) -> Place<'a> {
         match address {
             IpAddr::V4(v4) => Place { v4: Some(v4), ..Place::default() },
@@ -36,7 +36,7 @@ impl<'a> Place<'a> {
         }
     }
 
-    /// The tagged addresses add the family that the main one is not of.
+    /// The tagged addresses supply the address family that the main address lacks.
     fn new(address: &'a str, [v4, v6]: [Option<&str>; 2]) -> Place<'a> {
         let Ok(main) = address.parse() else {
             return Place { name: Some(address), ..Place::default() };
@@ -51,8 +51,8 @@ impl<'a> Place<'a> {
         self.v4.map(IpAddr::from).into_iter().chain(self.v6.map(IpAddr::from))
     }
 
-    /// The labels of its name, if it can be one. What ends with a number would be an address, and
-    /// is a wrong one.
+    /// The host name in wire format, if it is valid. A name that ends in a numeric label is
+    /// rejected as a malformed IP address.
     pub(crate) fn target(self) -> Option<Vec<u8>> {
         let name = self.name?;
         let last = name.trim_end_matches('.').rsplit('.').next()?;
@@ -60,5 +60,5 @@ impl<'a> Place<'a> {
     }
 }
 
-/// The tags of addresses for callers in the same data centre.
+/// The address tags for clients in the same datacenter.
 const FAMILIES: [&str; 2] = ["lan_ipv4", "lan_ipv6"];

@@ -1,60 +1,62 @@
-//! Reads queries. Nothing is copied, and nothing is believed about lengths and counts.
+//! Parses queries without copying, and without trusting their lengths and counts.
 
-/// What has come.
+/// The result of parsing a message.
 #[derive(Debug)]
 pub(crate) enum Received<'a> {
-    /// An answer, or too short to have an id. Nobody waits for a reply to that, and two servers that
-    /// answered each other's answers would never end.
+    /// A response, or a message that is shorter than a header. It gets no reply: no client is
+    /// waiting for one, and two servers that replied to each other's responses would loop
+    /// indefinitely.
     Noise,
-    /// A query that cannot be answered, and why.
+    /// A query that cannot be answered, with the response code.
     Rejected(Header, Rcode),
-    /// One question, well formed.
+    /// A well-formed query with one question.
     Query(Query<'a>),
 }
 
-/// What a reply repeats of its query.
+/// The header fields that a response copies from its query.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Header {
     pub id: [u8; 2],
-    /// The kind of query, and whether recursion is desired, at their places in the third byte.
+    /// The opcode and the RD (recursion desired) bit, at their positions in the third byte.
     pub kind: u8,
-    /// Whether the caller checks signatures itself, at its place in the fourth byte.
+    /// The CD (checking disabled) bit, at its position in the fourth byte.
     pub checking: u8,
 }
 
 #[derive(Debug)]
 pub(crate) struct Query<'a> {
     pub header: Header,
-    /// The bytes of the question, to be repeated as they are: callers compare even the case.
+    /// The bytes of the question section. The response repeats them exactly, since clients compare
+    /// even the case.
     pub question: &'a [u8],
-    /// The labels of its name, without the empty last one.
+    /// The labels of the name, without the empty root label.
     pub labels: Vec<&'a [u8]>,
     pub kind: u16,
     pub class: u16,
     pub edns: Option<Edns>,
 }
 
-/// What the extension says of the caller.
+/// The client's EDNS parameters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Edns {
-    /// The most bytes that it takes over UDP.
+    /// The largest UDP payload that the client accepts.
     pub bytes_max: u16,
     pub version: u8,
-    /// Whether it wants signatures, at its place in the third byte of the flags.
+    /// The DO (DNSSEC OK) bit, at its position in the third byte of the flags.
     pub signatures: u8,
 }
 
-/// How a query went, as numbers of the protocol.
+/// A DNS response code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Rcode {
     NoError = 0,
     Malformed = 1,
-    /// It does not know, and others may.
+    /// SERVFAIL: this server does not know the answer, but another server may.
     Failed = 2,
     NoSuchName = 3,
     NotImplemented = 4,
     Refused = 5,
-    /// Needs EDNS to be said.
+    /// BADVERS, an extended code that requires EDNS.
     BadVersion = 16,
 }
 
@@ -102,8 +104,8 @@ fn body(header: Header, counts: [u8; 8], bytes: &[u8]) -> Option<Query<'_>> {
     Some(Query { header, question, labels, kind, class, edns })
 }
 
-/// The labels of the name that begins here. The first name of a message has nothing before it to
-/// which a pointer could lead.
+/// Parses the labels of the question's name. Compression pointers are rejected, since the first
+/// name of a message has no earlier name to point to.
 fn name<'a>(rest: &mut &'a [u8]) -> Option<Vec<&'a [u8]>> {
     let (mut labels, mut size) = (Vec::with_capacity(8), 1);
     loop {
@@ -119,7 +121,8 @@ fn name<'a>(rest: &mut &'a [u8]) -> Option<Vec<&'a [u8]>> {
     }
 }
 
-/// Skips a record, unless it is that of EDNS.
+/// Consumes a record, and returns its EDNS parameters if it is an OPT record. The outer `None`
+/// means that the record is malformed.
 fn record(rest: &mut &[u8]) -> Option<Option<Edns>> {
     let is_root = rest.first() == Some(&0);
     skip_name(rest)?;
@@ -151,15 +154,15 @@ fn number(rest: &mut &[u8]) -> Option<u16> {
     rest.split_off(..2)?.first_chunk().map(|bytes| u16::from_be_bytes(*bytes))
 }
 
-/// Of a message, in bytes.
+/// The size of a message header, in bytes.
 pub(crate) const HEADER_SIZE: usize = 12;
-/// In the header's third byte.
+/// The QR bit. It and the next two masks apply to the header's third byte.
 pub(crate) const IS_ANSWER: u8 = 0x80;
 const OPCODE: u8 = 0x78;
 const RECURSION_DESIRED: u8 = 0x01;
-/// In the header's fourth byte.
+/// The CD bit, in the header's fourth byte.
 const CHECKING_DISABLED: u8 = 0x10;
-/// The kind of EDNS' record.
+/// The type of the EDNS pseudo-record.
 pub(crate) const OPT: u16 = 41;
 const SIGNATURES_WANTED: u8 = 0x80;
 const LABEL_MAX: usize = 63;

@@ -1,52 +1,53 @@
-//! What a name stands for.
+//! Interprets the name in a query.
 //!
-//! The last keyword (`service`, `node` or `addr`) divides a name: behind it are data centre and
-//! domain, before it is what is asked for. Labels are any bytes. Registered names and tags are any
-//! text; one with dots may be spread over several labels where only one thing can be meant.
+//! The last keyword (`service`, `node` or `addr`) splits a name: the labels before it identify the
+//! subject, and the labels after it are the datacenter and the domain. Labels can contain any
+//! bytes, and registered names and tags any text. A name or tag with dots may span several labels
+//! where that is unambiguous.
 
 use crate::zone::{KEYWORDS, Zone};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-/// What somebody has asked for.
+/// The meaning of a queried name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Asked {
     /// The domain itself.
     Domain,
     /// The name server of the domain: this agent.
     NameServer,
-    /// Nothing, but there are names below it.
+    /// An empty non-terminal: a name without records that has names below it.
     Above,
-    /// The instances of a service, in lower case, or those with a tag.
+    /// The instances of a service, optionally only those with a tag. Both are in lowercase.
     Service { name: String, tag: Option<String> },
-    /// A host, in lower case.
+    /// A host, by its lowercase name.
     Node(String),
-    /// An address that is the name itself.
+    /// An address that the name itself encodes.
     Address(IpAddr),
-    /// The host with an address.
+    /// A reverse lookup of the hosts with an address.
     Reverse(IpAddr),
-    /// Something in another data centre, whose name this is.
+    /// A name in another datacenter, with that datacenter's name.
     Elsewhere(String),
-    /// Nothing, and nothing can be there.
+    /// A name that cannot exist.
     Nothing,
 }
 
-/// A name that is ours.
+/// A name that this server is responsible for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Question {
     pub asked: Asked,
-    /// Which domain it is in, and how many of its labels are before that. `None` for reverse
-    /// look-ups, which are in no domain of ours.
+    /// The index of the name's domain, and the number of labels before that domain. `None` for
+    /// reverse lookups, which are outside the configured domains.
     pub zone: Option<(usize, usize)>,
 }
 
-/// Finds out what a name stands for. `None` if it is in none of the domains.
+/// Interprets a name. `None` if it is neither in one of the domains nor a reverse lookup.
 pub(crate) fn read(labels: &[&[u8]], zones: &[Zone], datacenter: &str) -> Option<Question> {
     let ends_with = |end: &[String]| {
         let start = labels.len().checked_sub(end.len())?;
         let is_end = labels[start..].iter().zip(end).all(|(label, end)| is(label, end));
         is_end.then_some(start)
     };
-    // One domain may be in the other one.
+    // One domain may be inside the other, so the longest match wins.
     let found =
         zones.iter().enumerate().filter_map(|(at, zone)| Some((ends_with(&zone.labels)?, at)));
     if let Some((start, at)) = found.min() {
@@ -74,14 +75,14 @@ pub(crate) fn read(labels: &[&[u8]], zones: &[Zone], datacenter: &str) -> Option
     Some(Question { asked, zone: None })
 }
 
-/// What the labels before the domain stand for.
+/// Interprets the labels before the domain.
 fn inside(labels: &[&[u8]], datacenter: &str) -> Asked {
     let keyword = |label: &&[u8]| KEYWORDS.into_iter().find(|keyword| is(label, keyword));
     let divided = labels.iter().enumerate().rev().find_map(|(at, l)| Some((at, keyword(l)?)));
     let Some((at, keyword)) = divided else { return without_keyword(labels, datacenter) };
     let (before, behind) = (&labels[..at], &labels[at + 1..]);
     match place(behind, datacenter) {
-        // An address is the same everywhere.
+        // An `addr` name resolves the same way in every datacenter.
         Place::Elsewhere if keyword != "addr" => return elsewhere(behind),
         Place::Nowhere => return Asked::Nothing,
         Place::Here | Place::Elsewhere => {}
@@ -95,12 +96,12 @@ fn inside(labels: &[&[u8]], datacenter: &str) -> Asked {
     }
 }
 
-/// Something in the data centre whose name comes first here.
+/// A name in the datacenter that the first label names.
 fn elsewhere(labels: &[&[u8]]) -> Asked {
     text(&labels[..1]).map_or(Asked::Nothing, Asked::Elsewhere)
 }
 
-/// Names that leave `service` out, and those above others.
+/// Interprets names that omit `service`, and empty non-terminals.
 fn without_keyword(labels: &[&[u8]], datacenter: &str) -> Asked {
     match labels {
         [] => Asked::Domain,
@@ -118,8 +119,8 @@ fn without_keyword(labels: &[&[u8]], datacenter: &str) -> Asked {
     }
 }
 
-/// `SERVICE`, `TAG.SERVICE`, or `_SERVICE._TAG` as in RFC 2782. The protocols that stand there
-/// usually are no tags.
+/// Parses `SERVICE`, `TAG.SERVICE`, or `_SERVICE._TAG` as in RFC 2782. The protocols `_tcp` and
+/// `_udp` do not count as tags.
 fn service(labels: &[&[u8]]) -> Asked {
     let (name, tag) = match labels {
         [[b'_', name @ ..], [b'_', tag @ ..]] if !name.is_empty() => {
@@ -136,16 +137,16 @@ fn service(labels: &[&[u8]]) -> Asked {
     }
 }
 
-/// Which data centre is meant.
+/// The datacenter that a name refers to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Place {
     Here,
     Elsewhere,
-    /// Names are not made like this.
+    /// The labels are not a valid datacenter part.
     Nowhere,
 }
 
-/// Reads what is between keyword and domain: nothing, `DC` or `DC.dc`.
+/// Parses the labels between the keyword and the domain: none, `DC` or `DC.dc`.
 fn place(labels: &[&[u8]], datacenter: &str) -> Place {
     match labels {
         [] => Place::Here,
@@ -157,7 +158,7 @@ fn place(labels: &[&[u8]], datacenter: &str) -> Place {
     }
 }
 
-/// An address in hexadecimal digits.
+/// Parses an address that is written in hexadecimal digits.
 fn address(digits: &[u8]) -> Option<IpAddr> {
     let text = str::from_utf8(digits).ok().filter(|_| digits.iter().all(u8::is_ascii_hexdigit))?;
     match digits.len() {
@@ -167,14 +168,14 @@ fn address(digits: &[u8]) -> Option<IpAddr> {
     }
 }
 
-/// The numbers of a reverse name, in the order of the address. `Some(None)` if there are too few of
-/// them, and `None` if that is no such name.
+/// The numbers of a reverse name, in address order. `Some(None)` if there are too few, and `None`
+/// if the name is invalid.
 fn reverse(labels: &[&[u8]], count: usize, radix: u32, max: u32) -> Option<Option<Vec<u8>>> {
     let number = |label: &&[u8]| {
         let text =
             str::from_utf8(label).ok().filter(|_| label.iter().all(u8::is_ascii_hexdigit))?;
         let number = u32::from_str_radix(text, radix).ok().filter(|number| *number <= max)?;
-        // Another way to write the same number would be another name.
+        // Accept only the canonical form: another spelling of the same number is a different name.
         let is_short = text.len() == 1 || (radix == 10 && !text.starts_with('0'));
         is_short.then_some(number as u8)
     };
@@ -192,7 +193,7 @@ fn address_v6(digits: &[u8]) -> IpAddr {
     Ipv6Addr::from(bits).into()
 }
 
-/// Labels as a registered text, in lower case. `None` if they are no text.
+/// Joins labels into a lowercase registered name. `None` if they are not UTF-8.
 fn text(labels: &[&[u8]]) -> Option<String> {
     let mut text = String::from_utf8(labels.join(&b'.')).ok()?;
     text.make_ascii_lowercase();

@@ -1,32 +1,32 @@
-//! Writes answers. A record that does not fit is left out as a whole.
+//! Writes responses. A record that does not fit is omitted entirely.
 //!
-//! Names are repeated as pointers to where they stand already. So the owners of records have the
-//! case of the question, as callers that mix cases against forged answers want it. The targets of SRV
-//! records are written in full, as RFC 2782 wants it.
+//! Repeated names are compressed into pointers to their first occurrence. Owner names therefore
+//! have the same case as the question, which clients expect if they randomize case to detect forged
+//! responses. The targets of SRV records are not compressed, as RFC 2782 requires.
 
 use crate::query::{Edns, HEADER_SIZE, Header, IS_ANSWER, OPT, Rcode};
 use std::net::IpAddr;
 
-/// An answer in the making.
+/// A response under construction.
 #[derive(Debug)]
 pub(crate) struct Reply {
     bytes: Vec<u8>,
     header: Header,
     edns: Option<Edns>,
-    /// The most bytes that all but the record of EDNS may take: never more than 64 KiB.
+    /// The size limit for everything except the OPT record. It is never more than 64 KiB.
     bytes_max: usize,
-    /// Records in the last three sections.
+    /// The number of records in the answer, authority and additional sections.
     counts: [u16; 3],
-    /// Whether a record that the caller has asked for is left out.
+    /// Whether a record of the answer section was omitted.
     pub is_truncated: bool,
     is_authoritative: bool,
 }
 
-/// Where a name stands in the message, in bytes from its begin.
+/// The offset of a name from the start of the message, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct At(pub usize);
 
-/// Parts of a message behind the question. They are written in this order.
+/// The sections of a message after the question. They must be written in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Section {
     Answer,
@@ -50,8 +50,8 @@ impl Reply {
         Reply { bytes, header, edns, bytes_max, counts, is_truncated, is_authoritative }
     }
 
-    /// Appends a record whose data `write` appends. Returns where the data begins, or `None` if the
-    /// record did not fit.
+    /// Appends a record whose data `write` appends. Returns the offset of the data, or `None` if
+    /// the record did not fit.
     pub(crate) fn record(
         &mut self,
         section: Section,
@@ -75,12 +75,12 @@ impl Reply {
             return Some(At(data));
         }
         self.bytes.truncate(start);
-        // What nobody has asked for may be missing without a word: RFC 2181, section 9.
+        // Records that were not requested may be omitted without the TC bit: RFC 2181, section 9.
         self.is_truncated |= section == Section::Answer;
         None
     }
 
-    /// Appends an address. Returns whether it did fit.
+    /// Appends an A or AAAA record. Returns whether it fit.
     pub(crate) fn address(
         &mut self,
         section: Section,
@@ -99,12 +99,12 @@ impl Reply {
         record.is_some()
     }
 
-    /// How many records there are of those that the caller has asked for.
+    /// The number of records in the answer section.
     pub(crate) fn answers(&self) -> u16 {
         self.counts[Section::Answer as usize]
     }
 
-    /// Appends a name that stands elsewhere in the message.
+    /// Appends a name that already occurs in the message, as a pointer if possible.
     fn name(&mut self, At(at): At) {
         if at < POINTER_MAX {
             self.bytes.extend_from_slice(&(0xc000 | at as u16).to_be_bytes());
@@ -117,7 +117,7 @@ impl Reply {
         self.bytes.extend_from_within(at..=end);
     }
 
-    /// Says that this agent is not the one to ask, or not in this way.
+    /// Finishes the message as a non-authoritative error response.
     pub(crate) fn refuse(mut self, rcode: Rcode) -> Vec<u8> {
         self.is_authoritative = false;
         self.finish(rcode)
@@ -145,19 +145,20 @@ impl Reply {
     }
 }
 
-/// Where the name of the question stands.
+/// The offset of the question's name.
 pub(crate) const QUESTION: At = At(HEADER_SIZE);
 pub(crate) const A: u16 = 1;
 pub(crate) const AAAA: u16 = 28;
-/// Pointers lead to places before this one.
+/// Compression pointers can address only offsets below this limit.
 const POINTER_MAX: usize = 0x4000;
-/// The class of all records.
+/// The class of all records: IN.
 pub(crate) const INTERNET: u16 = 1;
-/// What most answers need, in bytes.
+/// The initial buffer capacity in bytes, enough for most responses.
 const FIRST_SIZE: usize = 512;
-/// Of the record of EDNS, in bytes.
+/// The size of the OPT record, in bytes.
 const OPT_SIZE: usize = 11;
-/// The most bytes of a query that callers may send over UDP: no network splits as few.
+/// The UDP payload size that the server advertises. Networks do not fragment datagrams of this
+/// size.
 const QUERY_MAX: u16 = 1232;
 const TRUNCATED: u8 = 0x02;
 const AUTHORITATIVE: u8 = 0x04;

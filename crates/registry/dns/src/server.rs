@@ -1,5 +1,5 @@
-//! Answers queries: decides who is in charge of a name, and writes the records of hosts and of the
-//! domain.
+//! Answers queries: decides whether the server is authoritative for a name, and writes the records
+//! of hosts and of the domain.
 
 use crate::index::Index;
 use crate::place::Place;
@@ -14,14 +14,14 @@ use registry::view::NodeView;
 use std::net::IpAddr;
 use std::time::Duration;
 
-/// The name server of one agent.
+/// The DNS server of one agent.
 ///
-/// # For its host
+/// # Duties of the host
 ///
-/// 1. Receive datagrams and connections at a port, 8600 with Consul. Over TCP two bytes with the
-///    length stand before each message: they are the host's, here and there.
-/// 2. Give each message to [`answer`](NameServer::answer), with the agent's registry, and send what
-///    comes back to where the message has come from. Nothing is to be sent for `None`.
+/// 1. Listen for UDP and TCP on a port, which is 8600 in Consul. Over TCP each message has a
+///    two-byte length prefix, which the host strips from queries and adds to responses.
+/// 2. Pass each message to [`answer`](NameServer::answer) with the agent's registry, and send the
+///    result back to the sender. Send nothing for `None`.
 #[derive(Clone, Debug)]
 pub struct NameServer {
     pub(crate) settings: Settings,
@@ -30,41 +30,41 @@ pub struct NameServer {
     pub(crate) rng: Rng,
 }
 
-/// How a query has come.
+/// The transport over which a query arrived.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Transport {
-    /// In a datagram: the answer must be one, too.
+    /// UDP: the response must fit in one datagram.
     Udp,
-    /// On a connection, which takes 64 KiB.
+    /// TCP: the response may be up to 64 KiB.
     Tcp,
 }
 
-/// A query that is being answered.
+/// The state of a query that is being answered.
 pub(crate) struct Call<'a> {
     pub registry: &'a mut Registry,
     pub reply: Reply,
-    /// The kind of records that it asks for.
+    /// The requested record type.
     pub kind: u16,
-    /// The most records of a service.
+    /// The maximum number of answer records for a service.
     pub answers_max: usize,
 }
 
-/// What came of a name.
+/// The result of looking up a name.
 pub(crate) enum Found {
-    /// It exists. There may be no records of the kind.
+    /// The name exists, though it may have no records of the requested type.
     There,
     Missing,
-    /// It is only another word for this one, which stands there.
+    /// The name is an alias (CNAME). Holds the offset of the target in the message, and the target.
     Alias(At, Vec<u8>),
-    /// Others know.
+    /// The name belongs to another server.
     Refused,
 }
 
 impl NameServer {
-    /// The generator chooses the order of instances.
+    /// Creates a server. `rng` shuffles the order of instances.
     ///
     /// # Errors
-    /// If domain or data centre cannot be part of a name.
+    /// If the domain or the datacenter is not valid in a DNS name.
     pub fn new(settings: Settings, rng: Rng) -> Result<NameServer, Unusable> {
         let domains = [Some(&settings.domain), settings.alternative.as_ref()].into_iter().flatten();
         let zones = domains.map(|domain| Zone::new(domain, &settings.datacenter));
@@ -72,8 +72,8 @@ impl NameServer {
         Ok(NameServer { settings, zones, index: Index::default(), rng })
     }
 
-    /// Answers a message. `None` if nobody waits for an answer, as after one that is itself an
-    /// answer.
+    /// Returns the response to a message. `None` if the message needs no response, for example
+    /// because it is itself a response.
     pub fn answer(
         &mut self,
         registry: &mut Registry,
@@ -105,13 +105,14 @@ impl NameServer {
         if rcode == Rcode::Refused || rcode == Rcode::Failed {
             return Some(call.reply.refuse(rcode));
         }
-        // There is no larger way to ask again.
+        // Over TCP the TC bit is useless, since there is no larger transport to retry on.
         call.reply.is_truncated &= transport == Transport::Udp;
         Some(call.reply.finish(rcode))
     }
 
-    /// The other data centre that a query is about, in lower case. Its agents can answer it, and
-    /// [`answer`](NameServer::answer) refuses it.
+    /// The lowercase name of the other datacenter that a query refers to.
+    /// [`answer`](NameServer::answer) refuses such a query, but that datacenter's agents can answer
+    /// it.
     #[must_use]
     pub fn datacenter(&self, message: &[u8]) -> Option<String> {
         let Received::Query(query) = query::read(message) else { return None };
@@ -119,11 +120,12 @@ impl NameServer {
         if let Asked::Elsewhere(datacenter) = question.asked { Some(datacenter) } else { None }
     }
 
-    /// Writes the records of a name that stands at `owner`. `links` have led to it.
+    /// Writes the records of the name at offset `owner`. `links` is the number of aliases followed
+    /// so far.
     fn look_up(&mut self, call: &mut Call<'_>, labels: &[&[u8]], owner: At, links: u8) -> Rcode {
         let question = question::read(labels, &self.zones, &self.settings.datacenter);
         let Some(question) = question else {
-            // The caller's resolver follows an alias that leads to somebody else's domain.
+            // The client's resolver follows an alias that leads outside this server's domains.
             return if links == 0 { Rcode::Refused } else { Rcode::NoError };
         };
         let (zone, start) = question.zone.unwrap_or_default();
@@ -141,8 +143,8 @@ impl NameServer {
         };
         let rcode = match found {
             Found::There => Rcode::NoError,
-            // An agent that has just started has not heard of everything yet. What callers then
-            // learn to be missing they might remember, and another agent knows better.
+            // An agent that has just started may not know all records yet. Clients might cache an
+            // NXDOMAIN, whereas another agent can give the right answer.
             Found::Missing if may_exist && call.registry.is_partial() => return Rcode::Failed,
             Found::Missing => Rcode::NoSuchName,
             Found::Refused if links == 0 => return Rcode::Refused,
@@ -181,12 +183,12 @@ impl NameServer {
         Found::There
     }
 
-    /// The record that says who is in charge of the domain, and for how long callers may remember
-    /// that something is not there.
+    /// Writes the SOA record, which names the domain's authority and sets the TTL of negative
+    /// responses.
     fn authority(&self, call: &mut Call<'_>, zone: usize, owner: At, section: Section) {
         let ttl = seconds(self.settings.negative_ttl);
         let domain = &self.zones[zone].wire[..];
-        // Nobody transfers the domain. The number grows with each change all the same.
+        // There are no zone transfers, but the serial still increases with each change.
         let serial = call.registry.index() as u32;
         call.reply.record(section, owner, SOA, ttl, |data| {
             data.extend([b"\x02ns", domain, b"\x0ahostmaster", domain].concat());
@@ -195,7 +197,7 @@ impl NameServer {
         });
     }
 
-    /// The name server of the domain is whoever is asked.
+    /// Each agent reports itself as the domain's name server.
     fn name_server(&self, call: &mut Call<'_>, owner: At) -> Found {
         if let Some(node) = own_node(call.registry) {
             call.addresses(owner, seconds(self.settings.node_ttl), Place::of_node(&node));
@@ -258,7 +260,7 @@ impl Call<'_> {
         self.wants(if address.is_ipv4() { A } else { AAAA })
     }
 
-    /// Says that this name is another word for `target`.
+    /// Writes a CNAME record that points to `target`.
     pub(crate) fn alias(&mut self, owner: At, ttl: u32, target: Vec<u8>) -> Found {
         let write = |data: &mut Vec<u8>| data.extend_from_slice(&target);
         match self.reply.record(Section::Answer, owner, CNAME, ttl, write) {
@@ -276,7 +278,7 @@ impl Call<'_> {
     }
 }
 
-/// Why a well-formed query gets no answer.
+/// The response code if a well-formed query must be rejected.
 fn refusal(query: &Query<'_>) -> Option<Rcode> {
     if query.edns.is_some_and(|edns| edns.version != 0) {
         return Some(Rcode::BadVersion);
@@ -291,8 +293,8 @@ fn own_node(registry: &mut Registry) -> Option<std::sync::Arc<NodeView>> {
     registry.node(&name).1.map(|host| host.node)
 }
 
-/// An entry of metadata as a text of DNS: RFC 1464, or the value alone if the key says so. A text
-/// has parts of up to 255 bytes.
+/// Encodes a metadata entry as TXT data: as in RFC 1464, or only the value if the key starts with
+/// `rfc1035-`. The data is split into strings of up to 255 bytes.
 fn text(key: &str, value: &str) -> Vec<u8> {
     let text = if key.starts_with("rfc1035-") {
         value.to_owned()
@@ -318,24 +320,24 @@ fn labels_of(mut wire: &[u8]) -> Vec<&[u8]> {
     labels
 }
 
-/// What a record can say of a time: RFC 2181, section 8.
+/// Converts a duration to a TTL in the valid range: RFC 2181, section 8.
 pub(crate) fn seconds(time: Duration) -> u32 {
     u32::try_from(time.as_secs()).unwrap_or(u32::MAX).min(i32::MAX as u32)
 }
 
-/// The most bytes of an answer over UDP, if the caller does not say that it takes more.
+/// The maximum size of a UDP response, unless the client advertises more with EDNS.
 const UDP_BYTES: usize = 512;
 const TCP_BYTES: usize = 65_535;
-/// So many aliases are followed. More of them are a circle, or a mistake.
+/// The maximum number of aliases that are followed. A longer chain is a loop or a mistake.
 const LINKS_MAX: u8 = 4;
-/// What the domain says to those who would copy it: refresh, retry and expire, in seconds.
+/// The SOA timers for secondary servers: refresh, retry and expire, in seconds.
 const TRANSFERS: [u32; 3] = [3600, 600, 86400];
 const NS: u16 = 2;
 const CNAME: u16 = 5;
 const SOA: u16 = 6;
 const PTR: u16 = 12;
 const TXT: u16 = 16;
-/// Transfers of whole domains.
+/// The query types of zone transfers: IXFR and AXFR.
 const TRANSFER: [u16; 2] = [251, 252];
-/// All kinds, or all classes.
+/// The wildcard for all types or all classes.
 const ANY: u16 = 255;

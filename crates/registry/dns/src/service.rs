@@ -1,4 +1,4 @@
-//! The records of services: the instances that callers should use, each time in another order.
+//! The records of services: the instances that clients should use, shuffled for each response.
 
 use crate::index::Index;
 use crate::place::Place;
@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::iter;
 
 impl NameServer {
-    /// The instances of a service, or those with a tag.
+    /// Writes the records of a service's instances, optionally only of those with a tag.
     pub(crate) fn service(
         &mut self,
         call: &mut Call<'_>,
@@ -40,8 +40,8 @@ impl NameServer {
         self.addresses(call, owner, ttl, offered)
     }
 
-    /// Writes each address once. If there are names only, one of them is what the service's name
-    /// stands for: beside an alias there can be no address, and no other alias.
+    /// Writes each address once. If the instances have only host names, writes a CNAME to one of
+    /// them: a CNAME cannot coexist with an address or with another CNAME.
     fn addresses(
         &mut self,
         call: &mut Call<'_>,
@@ -73,8 +73,8 @@ impl NameServer {
         }
     }
 
-    /// Writes where instances are, with their ports and weights, and then the addresses of these
-    /// places as far as there is room. A caller can ask for the others.
+    /// Writes the SRV records of the instances, with their ports and weights, and then as many
+    /// addresses of the targets as fit. The client can query the remaining addresses.
     fn targets(
         &mut self,
         call: &mut Call<'_>,
@@ -113,9 +113,9 @@ impl NameServer {
     }
 }
 
-/// The name of the place where an instance is, and the addresses that this name has. An instance
-/// without an address of its own is at its host's name, if that leads back to the host: DNS clients
-/// cannot write every name, and not tell upper from lower case.
+/// The SRV target of an instance, and the addresses of that target. An instance without its own
+/// address uses its host's name, provided that the name resolves back to that host. It may not,
+/// since DNS cannot express every name and ignores case.
 fn target<'a>(
     zone: &Zone,
     index: &mut Index,
@@ -137,8 +137,8 @@ fn target<'a>(
     Some((zone.address(address), Place::at(address)))
 }
 
-/// Whether there are longer names that end with this one: tags may have dots, and `_web._tcp` has
-/// `_tcp` behind it. Some resolvers ask for each part, and give up at one that does not exist.
+/// Whether longer names end with this name: tags may contain dots, and `_web._tcp` ends with
+/// `_tcp`. Some resolvers query each suffix in turn, and stop at the first that does not exist.
 fn is_above(service: &ServiceView, tag: Option<&str>) -> bool {
     let Some(tag) = tag else { return service.name.starts_with('_') };
     let tags = service.instances.iter().flat_map(|listed| &listed.instance.service.tags);
@@ -146,22 +146,23 @@ fn is_above(service: &ServiceView, tag: Option<&str>) -> bool {
         .any(|longer| longer.strip_suffix(tag).is_some_and(|before| before.ends_with('.')))
 }
 
-/// Whether it can be called over a network. An instance without a port may have a well-known one.
+/// Whether an instance is reachable over the network. An instance without a port may use a
+/// well-known port.
 fn has_port(instance: &Instance) -> bool {
     instance.service.port != 0 || instance.service.socket_path.is_empty()
 }
 
-/// Its share of the calls.
+/// The SRV weight of an instance.
 fn weight(instance: &Instance) -> u16 {
     let weights = instance.service.weights;
     match instance.status {
         Status::Passing => weights.passing,
-        // One that seems to fail is offered only as long as there is doubt.
+        // A critical instance is offered only while the registry distrusts the failure.
         Status::Warning | Status::Critical => weights.warning,
     }
 }
 
-/// Draws the items one by one, so that those that nobody needs cost nothing.
+/// Shuffles lazily, so that items that are never consumed cost nothing.
 fn in_any_order<T>(rng: &mut Rng, mut items: Vec<T>) -> impl Iterator<Item = T> {
     iter::from_fn(move || {
         let count = items.len() as u64;
@@ -170,5 +171,5 @@ fn in_any_order<T>(rng: &mut Rng, mut items: Vec<T>) -> impl Iterator<Item = T> 
 }
 
 const SRV: u16 = 33;
-/// All instances are of the same rank: which ones are offered is the registry's decision.
+/// All instances have the same SRV priority, since the registry decides which ones are offered.
 const PRIORITY: u16 = 1;

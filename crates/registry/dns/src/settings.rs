@@ -1,41 +1,41 @@
-//! What an operator may set, with Consul's defaults.
+//! The operator's DNS settings, with Consul's defaults.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 use thiserror::Error;
 
-/// How queries are answered.
+/// The settings of a DNS server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Settings {
-    /// The domain below which all names are.
+    /// The domain under which all names are served.
     pub domain: String,
-    /// A second domain with the same names, for a time in which clients change from one to the
-    /// other. They are answered in the one that they ask for.
+    /// A second domain with the same names, for the time in which clients migrate between domains.
+    /// Responses use the domain of the query.
     pub alternative: Option<String>,
-    /// The data centre of this agent. Names may have it or leave it out. It must not be `service`,
-    /// `node` or `addr`, which have a meaning in names.
+    /// The datacenter of this agent, which names may include or omit. It must not be `service`,
+    /// `node` or `addr`, which are keywords in names.
     pub datacenter: String,
-    /// For how long callers may keep the addresses of a host.
+    /// The TTL of a host's records.
     pub node_ttl: Duration,
-    /// The same for services, by their names. A name that ends with `*` stands for all that begin
-    /// so; the longest one counts. Without an entry it is 0: a caller asks each time, and never
-    /// meets an instance that is known to fail.
+    /// The TTLs of services, by name. A name that ends with `*` matches by prefix, and the longest
+    /// match wins. Without a match the TTL is 0, so clients query each time and never get an
+    /// instance that is known to fail.
     pub service_ttl: BTreeMap<String, Duration>,
-    /// For how long callers may keep that there is no such name or record.
+    /// How long clients may cache that a name or record does not exist.
     pub negative_ttl: Duration,
-    /// The most records in an answer of 512 bytes over UDP. Callers without EDNS often take the
-    /// first address only, and some cannot handle many.
+    /// The maximum number of answer records in a UDP response that is limited to 512 bytes. Clients
+    /// without EDNS often use only the first address, and some cannot handle many.
     pub udp_answers_max: usize,
-    /// Whether an answer that [`Settings::udp_answers_max`] has shortened is marked as truncated, so
-    /// that callers ask again over TCP. One that did not fit is always marked.
+    /// Whether a response that [`Settings::udp_answers_max`] has shortened is marked as truncated,
+    /// so that clients retry over TCP. A response that did not fit is always marked.
     pub marks_shortened: bool,
-    /// The most bytes of an answer over UDP, however many EDNS says that a caller takes. Large
-    /// datagrams travel in fragments, which some networks drop.
+    /// The maximum size of a UDP response, even if the client advertises more with EDNS. Large
+    /// datagrams are fragmented, and some networks drop fragments.
     pub udp_bytes_max: u16,
 }
 
 impl Settings {
-    /// The defaults, for an agent in this data centre.
+    /// The defaults for an agent in this datacenter.
     #[must_use]
     pub fn new(datacenter: &str) -> Settings {
         Settings {
@@ -47,12 +47,12 @@ impl Settings {
             negative_ttl: Duration::ZERO,
             udp_answers_max: 3,
             marks_shortened: false,
-            // The most that HAProxy can be told to accept.
+            // The largest size that HAProxy can be configured to accept.
             udp_bytes_max: 8192,
         }
     }
 
-    /// For how long callers may keep the instances of a service.
+    /// The TTL of a service's records.
     pub(crate) fn ttl(&self, service: &str) -> Duration {
         if let Some(ttl) = self.service_ttl.get(service) {
             return *ttl;
@@ -65,13 +65,13 @@ impl Settings {
     }
 }
 
-/// A setting that cannot be part of a name.
+/// A setting that is not valid in a DNS name.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum Unusable {
-    /// A domain.
+    /// The domain is invalid.
     #[error("{0:?} cannot be a domain: it needs labels of letters, digits, - and _")]
     Domain(String),
-    /// The data centre.
+    /// The datacenter's name is invalid.
     #[error("{0:?} cannot be the name of a data centre: it must be one label, and no keyword")]
     Datacenter(String),
 }

@@ -1,4 +1,4 @@
-//! Queries as clients send them, and exactly what they get.
+//! Tests that send queries as clients do, and check the exact responses.
 
 mod hosts;
 mod messages;

@@ -1,18 +1,18 @@
-//! Names as DNS messages have them: labels with their lengths, and a zero at the end.
+//! Names in DNS wire format: length-prefixed labels, terminated by a zero.
 
 use crate::settings::Unusable;
 use std::net::IpAddr;
 
-/// A domain in which this agent answers, with the beginnings of names that answers need.
+/// A domain that this agent serves, with the encoded name suffixes that responses need.
 #[derive(Clone, Debug)]
 pub(crate) struct Zone {
-    /// In lower case.
+    /// The domain's labels, in lowercase.
     pub labels: Vec<String>,
-    /// The domain itself.
+    /// The domain in wire format.
     pub wire: Vec<u8>,
-    /// What follows the name of a host.
+    /// The suffix that follows a host's name.
     nodes: Vec<u8>,
-    /// What follows an address in hexadecimal digits.
+    /// The suffix that follows an address in hexadecimal digits.
     addresses: Vec<u8>,
 }
 
@@ -25,7 +25,7 @@ impl Zone {
             _ => return Err(Unusable::Datacenter(datacenter.to_owned())),
         };
         let below = |word| [&label(word), &dc[..dc.len() - 1], &wire[..]].concat();
-        // The longest name that is made of it has an IPv6 address.
+        // The longest name generated from the zone contains an IPv6 address.
         if wire.len() + dc.len() > ZONE_MAX {
             return Err(Unusable::Domain(domain.to_owned()));
         }
@@ -38,7 +38,7 @@ impl Zone {
         })
     }
 
-    /// The name of a host. `None` if DNS clients could not ask for it.
+    /// The full DNS name of a host. `None` if DNS clients could not query it.
     pub(crate) fn node(&self, name: &str) -> Option<Vec<u8>> {
         let mut wire = encode(name).filter(|_| !name.ends_with('.'))?;
         wire.pop();
@@ -46,7 +46,7 @@ impl Zone {
         (wire.len() <= NAME_MAX).then_some(wire)
     }
 
-    /// A name that stands for an address by itself.
+    /// The `addr` name that encodes an address.
     pub(crate) fn address(&self, address: IpAddr) -> Vec<u8> {
         let digits = match address {
             IpAddr::V4(address) => format!("{:08x}", u32::from(address)),
@@ -56,7 +56,7 @@ impl Zone {
     }
 }
 
-/// The labels of a name that hosts can have; `None` for any other text.
+/// Encodes a host name in wire format. `None` if it is not a valid host name.
 pub(crate) fn encode(name: &str) -> Option<Vec<u8>> {
     let name = name.strip_suffix('.').unwrap_or(name);
     let mut wire = Vec::with_capacity(name.len() + 2);
@@ -77,11 +77,12 @@ fn label(text: &str) -> Vec<u8> {
     [&[length], text.as_bytes()].concat()
 }
 
-/// Labels of a name that say what is before them.
+/// The keywords that identify what the preceding labels name.
 pub(crate) const KEYWORDS: [&str; 3] = ["service", "node", "addr"];
-/// Of a name, in bytes, with lengths and the last zero.
+/// The maximum length of a name in bytes, including the length prefixes and the final zero.
 const NAME_MAX: usize = 255;
-/// Of a label, in bytes.
+/// The maximum length of a label, in bytes.
 const LABEL_MAX: usize = 63;
-/// Of domain and data centre: an address and `addr` must fit before them.
+/// The maximum combined length of domain and datacenter. An address and `addr` must fit before
+/// them.
 const ZONE_MAX: usize = NAME_MAX - 38;

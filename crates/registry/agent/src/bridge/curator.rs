@@ -1,14 +1,14 @@
-//! Curator's layout: `FOLDER/SERVICE/ID` with the JSON of a `ServiceInstance`.
+//! Curator's layout: `BASE/SERVICE/ID`, with the JSON of a `ServiceInstance` as data.
 //!
-//! A service that Spring Cloud registers can have slashes in its name. The folders above instances
-//! have any data: Curator writes the address of a client there.
+//! The name of a service that Spring Cloud registers can contain slashes. The parent znodes of
+//! instances can hold arbitrary data: Curator writes a client's address there.
 
 use crate::bridge::plan::{Found, Node, Seen, keep};
 use quorate_client::{Instance, Json, ServiceType, UriSpec};
 use registry::model::Service;
 use registry::view;
 
-/// What a node stands for. `path` is that below the folder.
+/// Interprets a znode. `path` is relative to the base path.
 pub(crate) fn read(path: &str, data: &[u8]) -> Seen {
     let Some((service, id)) = path.rsplit_once('/') else { return Seen::Nothing };
     if id.starts_with(MARK) {
@@ -47,8 +47,8 @@ fn found(path: &str, name: &str, instance: &Instance) -> Result<Found, String> {
     Ok(Found { id: path.to_owned(), service, is_enabled: instance.is_enabled() })
 }
 
-/// The node that stands for an instance of the registry. `None` if no node can have its service's
-/// name.
+/// The znode that represents an instance of the registry. `None` if the service's name is not valid
+/// in a znode path.
 pub(crate) fn write(instance: &view::Instance) -> Option<Node> {
     let name = &instance.service.name;
     let is_name = |name: &str| !["", ".", ".."].contains(&name);
@@ -61,14 +61,15 @@ pub(crate) fn write(instance: &view::Instance) -> Option<Node> {
     let mut written = Instance::new(name, &id)
         .at(instance.address(), instance.service.port)
         .payload(payload.unwrap_or(Json::Null));
-    // The node outlives the session of the agent that writes it, so that another one can go on.
+    // The znode outlives the session of the agent that writes it, so that another agent can take
+    // over.
     written.service_type = ServiceType::Static;
-    // Spring Cloud needs it to make an address.
+    // Spring Cloud needs the URI spec to build an address.
     written.uri_spec = Some(UriSpec::new("{scheme}://{address}:{port}"));
     Some(Node { path: format!("{name}/{id}"), data: written.to_json() })
 }
 
-/// A text as a part of a node's name.
+/// Percent-encodes a string for use in a znode name.
 fn part(text: &str) -> String {
     let is_plain = |c: char| c.is_alphanumeric() || "-_.:@+= ".contains(c);
     let mut name = String::new();
@@ -82,9 +83,9 @@ fn part(text: &str) -> String {
     name
 }
 
-/// What the ids begin with that the bridge gives.
+/// The prefix of the instance ids that the bridge assigns.
 const MARK: &str = "quorate~";
-/// The key of metadata with what Curator calls the payload.
+/// The metadata key that holds Curator's payload.
 const PAYLOAD: &str = "payload";
 
 #[cfg(test)]
@@ -92,7 +93,7 @@ mod tests {
     use super::{part, read};
     use crate::bridge::plan::Seen;
 
-    /// As Spring Cloud registers itself.
+    /// An instance as Spring Cloud registers it.
     const SPRING: &str = r#"{"name":"shop","id":"6d4e","address":"10.0.0.7","port":8005,"sslPort":null,"payload":{"@class":"org.springframework.cloud.zookeeper.discovery.ZookeeperInstance","id":"application-1","name":"shop","metadata":{"zone":"a","a key":"x"}},"registrationTimeUTC":1610116500446,"serviceType":"DYNAMIC","uriSpec":{"parts":[]}}"#;
 
     #[test]

@@ -1,12 +1,12 @@
-//! Dubbo's layout: `FOLDER/INTERFACE/providers/URL`, where the URL has all there is to say, and is
-//! encoded as a form's field.
+//! Dubbo's layout: `BASE/INTERFACE/providers/URL`. The URL holds all information about the
+//! provider, and is form-encoded.
 
 use crate::bridge::plan::{Found, Node, Seen, keep};
 use registry::model::{Service, Weights};
 use registry::view;
 use std::collections::BTreeMap;
 
-/// What a node stands for. `path` is that below the folder.
+/// Interprets a znode. `path` is relative to the base path.
 pub(crate) fn read(path: &str) -> Seen {
     let mut names = path.split('/');
     let (Some(interface), Some("providers"), Some(url), None) =
@@ -35,7 +35,7 @@ fn found(interface: &str, url: &Url<'_>) -> Result<Found, String> {
         "" => USUAL_WEIGHT,
         weight => weight.parse::<u32>().map_err(|_| format!("{weight:?} is no weight"))?,
     };
-    // An instance without a weight has 1 here, and 100 there.
+    // The default weight is 1 in the registry and 100 in Dubbo.
     let passing = u16::try_from(weight / USUAL_WEIGHT).unwrap_or(u16::MAX).max(1);
     let mut service = Service {
         name: interface.to_owned(),
@@ -48,7 +48,8 @@ fn found(interface: &str, url: &Url<'_>) -> Result<Found, String> {
     for (key, value) in &url.parameters {
         keep(&mut service, &format!("{PREFIX}{}", key.replace('.', "_")), value);
     }
-    // A provider that starts again has another URL, and is the same instance.
+    // A restarted provider has a different URL but is the same instance, so the id uses only the
+    // stable parts.
     let group = match parameter("group") {
         "" => String::new(),
         group => format!("{group}/"),
@@ -63,7 +64,8 @@ fn found(interface: &str, url: &Url<'_>) -> Result<Found, String> {
     Ok(Found { id, service, is_enabled: !is_off })
 }
 
-/// The node that stands for an instance of the registry. `None` if it is no provider of an interface.
+/// The znode that represents an instance of the registry. `None` if the instance is not a Dubbo
+/// provider.
 pub(crate) fn write(instance: &view::Instance) -> Option<Node> {
     let service = &instance.service;
     let (interface, protocol) = (&service.name, service.meta.get(PROTOCOL)?);
@@ -84,7 +86,7 @@ pub(crate) fn write(instance: &view::Instance) -> Option<Node> {
         parameters.insert(key.to_owned(), value.to_owned());
     }
     let is_plain = |text: &str| !text.contains(['&', ';', '=']);
-    // Dubbo cannot write them either.
+    // Dubbo cannot write parameters with these characters either.
     parameters.retain(|key, value| is_plain(key) && is_plain(value));
     let parameters: Vec<String> =
         parameters.iter().map(|(key, value)| format!("{key}={value}")).collect();
@@ -119,7 +121,7 @@ impl Url<'_> {
     }
 }
 
-/// As Java's `URLEncoder` writes it.
+/// Encodes like Java's `URLEncoder`.
 fn encode(text: &str) -> String {
     let mut encoded = String::new();
     for byte in text.bytes() {
@@ -133,7 +135,7 @@ fn encode(text: &str) -> String {
     encoded
 }
 
-/// As Java's `URLDecoder` reads it, except that it refuses what is no text.
+/// Decodes like Java's `URLDecoder`, except that invalid UTF-8 is rejected.
 fn decode(text: &str) -> Result<String, String> {
     let mut bytes = Vec::new();
     let mut rest = text.as_bytes();
@@ -153,13 +155,13 @@ fn decode(text: &str) -> Result<String, String> {
     String::from_utf8(bytes).map_err(|_| "the name is no text in UTF-8".to_owned())
 }
 
-/// What the keys of metadata begin with that are parameters there.
+/// The prefix of the metadata keys that correspond to Dubbo's URL parameters.
 const PREFIX: &str = "dubbo-";
-/// The key of metadata that makes an instance a provider.
+/// The metadata key that marks an instance as a Dubbo provider.
 const PROTOCOL: &str = "dubbo-protocol";
-/// The parameter that the bridge adds.
+/// The URL parameter that marks a provider as written by the bridge.
 const MARK: &str = "quorate.bridged";
-/// That of a provider without one.
+/// Dubbo's default weight.
 const USUAL_WEIGHT: u32 = 100;
 
 #[cfg(test)]
@@ -167,7 +169,7 @@ mod tests {
     use super::{decode, encode, read};
     use crate::bridge::plan::Seen;
 
-    /// As a provider of Dubbo 2.7 registers itself.
+    /// The znode name under which a Dubbo 2.7 provider registers.
     const PROVIDER: &str = "dubbo%3A%2F%2F10.0.0.7%3A20880%2Fcom.acme.Shop%3Fanyhost%3Dtrue%26application%3Dshop%26deprecated%3Dfalse%26dubbo%3D2.0.2%26dynamic%3Dtrue%26generic%3Dfalse%26group%3Dgold%26interface%3Dcom.acme.Shop%26methods%3Dbuy%2Csell%26pid%3D771%26release%3D2.7.8%26service.name%3DShop%26side%3Dprovider%26timestamp%3D1600000000000%26version%3D1.0%26weight%3D250";
 
     #[test]

@@ -1,4 +1,4 @@
-//! What each side lacks.
+//! Computes the changes that bring the registry and the ensemble in sync.
 
 use crate::bridge::target::{Layout, Target};
 use crate::bridge::{curator, dubbo};
@@ -7,49 +7,50 @@ use registry::view::Instance;
 use registry::{PAIRS_MAX, VALUE_MAX};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// An instance that a node of the ensemble stands for.
+/// An instance that was found as a znode in the ensemble.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Found {
-    /// Unique among all of the target.
+    /// The instance's id, unique within the target.
     pub id: String,
-    /// What is to be registered.
+    /// The service definition to register.
     pub service: Service,
-    /// Whether it wants to be called.
+    /// Whether the instance accepts calls.
     pub is_enabled: bool,
 }
 
-/// What a node stands for.
+/// The interpretation of a znode.
 #[derive(Debug)]
 pub(crate) enum Seen {
-    /// It is a folder, or has to do with something else.
+    /// A parent znode, or a znode that is unrelated to instances.
     Nothing,
-    /// The bridge has written it.
+    /// A znode that the bridge wrote.
     Bridged,
     Found(Found),
-    /// It should be an instance, and is none for this reason.
+    /// A znode that should be an instance but is invalid, with the reason.
     Unreadable(String),
 }
 
-/// A node that stands for an instance of the registry. The path is that below the target's folder.
+/// A znode that represents an instance of the registry. The path is relative to the target's base
+/// path.
 #[derive(Debug)]
 pub(crate) struct Node {
     pub(crate) path: String,
     pub(crate) data: String,
 }
 
-/// A change of the ensemble.
+/// A write to the ensemble.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Write {
-    /// Creates a node that stays, with this data.
+    /// Creates a persistent znode with this data.
     Create(String, String),
-    /// Replaces the data of a node.
+    /// Replaces the data of a znode.
     Set(String, String),
-    /// Deletes a node.
+    /// Deletes a znode.
     Delete(String),
 }
 
 impl Write {
-    /// The node that it is about.
+    /// The path of the affected znode.
     #[must_use]
     pub fn path(&self) -> &str {
         match self {
@@ -58,26 +59,27 @@ impl Write {
     }
 }
 
-/// What makes both sides alike.
+/// The changes that bring both sides in sync.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Plan {
-    /// The instances that the registry should have from the ensemble.
+    /// The instances that the registry should import from the ensemble.
     pub imports: Vec<Found>,
-    /// Those of the ensemble that are registered themselves by now, by their ids.
+    /// The ids of instances in the ensemble that are now also registered directly.
     pub moved: BTreeSet<String>,
-    /// What the ensemble lacks, in this order.
+    /// The writes to apply to the ensemble, in order.
     pub writes: Vec<Write>,
-    /// Nodes that should be instances, and what is wrong with them.
+    /// The paths of invalid instance znodes, each with the reason.
     pub unreadable: Vec<(String, String)>,
 }
 
-/// The key of metadata that all instances have which came over a bridge, with the target's name.
+/// The metadata key that marks an imported instance. Its value is the target's name.
 pub const ORIGIN: &str = "bridged-from";
 
-/// Compares the nodes of a target with what is registered. Of each registered instance it is said
-/// whether callers should use it.
+/// Compares the znodes of a target with the registered instances. Each registered instance has a
+/// flag that says whether clients should use it.
 ///
-/// An instance that is on both sides, with the same service, address and port, stays as it is on both.
+/// An instance that exists on both sides, with the same service, address and port, is left
+/// unchanged on both.
 #[must_use]
 pub fn plan<'a>(
     target: &Target,
@@ -132,8 +134,8 @@ pub fn plan<'a>(
     plan
 }
 
-/// What leads from the nodes that the bridge has written to those that it should have. New ones come
-/// before old ones go.
+/// The writes that turn the bridge's existing znodes into the wanted ones. New znodes are created
+/// before old ones are deleted.
 fn writes(
     folder: &str,
     there: &BTreeSet<&str>,
@@ -161,17 +163,18 @@ fn writes(
     writes
 }
 
-/// Keeps something as metadata, if the registry and Consul's clients take it, and there is room.
+/// Adds a metadata pair, provided that it is valid for the registry and for Consul's clients and
+/// that the limit on pairs allows it.
 pub(crate) fn keep(service: &mut Service, key: &str, value: &str) {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || c == '_' || c == '-';
-    // One place is left for the origin.
+    // One pair is reserved for the origin.
     let has_room = service.meta.len() + 1 < PAIRS_MAX && value.len() <= VALUE_MAX;
     if has_room && !key.is_empty() && key.len() <= KEY_MAX && key.chars().all(is_plain) {
         service.meta.insert(key.to_owned(), value.to_owned());
     }
 }
 
-/// Of a key of metadata, in bytes: Consul's limit.
+/// Consul's limit on the length of a metadata key, in bytes.
 const KEY_MAX: usize = 128;
 
 #[cfg(test)]

@@ -1,33 +1,33 @@
-//! What a bridge leads to: a folder of an ensemble, and how programs use it.
+//! The target of a bridge: a base path in an ensemble, and the layout of the znodes below it.
 
 use std::fmt;
 use std::str::FromStr;
 
-/// A folder with services, written as `LAYOUT:FOLDER`.
+/// A base path that holds services, written as `LAYOUT:PATH`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Target {
-    /// Whose programs use it.
+    /// The layout of the znodes, which depends on the framework that uses them.
     pub layout: Layout,
-    /// Its path, without a slash at the end.
+    /// The base path, without a trailing slash.
     pub folder: String,
 }
 
-/// How services are laid out in nodes.
+/// How services are laid out in znodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Layout {
-    /// As Curator's service discovery has them, and with it Spring Cloud's.
+    /// The layout of Curator's service discovery, which Spring Cloud also uses.
     Curator,
-    /// As the providers of Dubbo's interfaces register.
+    /// The layout in which the providers of Dubbo interfaces register.
     Dubbo,
 }
 
-/// A text that names no target.
+/// Why a string is not a valid target.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BadTarget {
-    /// The layout has another name.
+    /// The layout is unknown.
     #[error("{0:?} begins with none of curator: and dubbo:")]
     Layout(String),
-    /// The rest is no path of a node.
+    /// The part after the layout is not a valid znode path.
     #[error("{0:?} is no folder of an ensemble: it must begin with a slash, and name a node")]
     Folder(String),
 }

@@ -1,10 +1,12 @@
-//! Instances of an ensemble in the registry.
+//! Imports the instances of an ensemble into the registry.
 //!
-//! They are on a host without an agent that has the target's name. So they work as long as their
-//! checks say so, whoever has registered them, and the next agent can go on with them.
+//! They are registered on an agentless host that is named after the target. Their health therefore
+//! depends only on their checks, not on the agent that registered them, and the next bridging agent
+//! can take them over.
 //!
-//! When a node is gone, nobody can tell whether a program has ended or has lost its session. So its
-//! instance is critical first, and the registry doubts that if too many are lost at once.
+//! When a znode disappears, the bridge cannot know whether the program exited or only lost its
+//! session. The instance is therefore first marked critical, and the registry distrusts that status
+//! if too many instances are lost at once.
 
 use crate::bridge::{Plan, Target};
 use base::{Time, WallTime};
@@ -14,7 +16,7 @@ use registry::{Output, Registry};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// Registers what is planned. Returns what is refused, and why.
+/// Registers the planned imports. Returns the rejected ones, each with the reason.
 pub(super) fn take(
     registry: &mut Registry,
     now: Time,
@@ -46,9 +48,9 @@ pub(super) fn take(
     for (id, instance) in there.iter().filter(|(id, _)| !ids.contains(id)) {
         let key = Key::Service(host.clone(), id.clone());
         let is_over = plan.moved.contains(id) || is_long_gone(instance, wall);
-        // If it were taken away, the record of an agent that is dead could come to light.
+        // Removing a contested record could expose the stale record of a dead agent.
         if is_over && instance.owner == me && !registry.is_contested(&key) {
-            // It is there: it was seen a moment ago, under the same lock.
+            // The record exists: it was just read under the same lock.
             let _ = registry.deregister(now, &key, out);
         } else {
             place(id, &instance.service, (Status::Critical, GONE));
@@ -65,7 +67,8 @@ pub(super) fn take(
     refused
 }
 
-/// Whether the node of an instance is gone for so long that nobody doubts it any more.
+/// Whether the znode of an instance has been missing for so long that the registry no longer
+/// distrusts the loss.
 fn is_long_gone(instance: &Instance, wall: WallTime) -> bool {
     let check = instance.checks.first().map(|view| &view.check);
     check.is_some_and(|check| {
@@ -74,7 +77,7 @@ fn is_long_gone(instance: &Instance, wall: WallTime) -> bool {
     })
 }
 
-/// Takes away what this agent has registered, and another one speaks for by now.
+/// Deregisters this agent's imports that another agent has taken over.
 pub(super) fn give_up(registry: &mut Registry, now: Time, out: &mut Vec<Output>, target: &Target) {
     for (id, instance) in there(registry, target) {
         let key = Key::Service(target.to_string(), id);
@@ -84,7 +87,7 @@ pub(super) fn give_up(registry: &mut Registry, now: Time, out: &mut Vec<Output>,
     }
 }
 
-/// Takes away what came over bridges that this agent does not have any more.
+/// Deregisters the imports of bridges that this agent is no longer configured with.
 pub(super) fn forget_all_but(
     registry: &mut Registry,
     now: Time,
@@ -102,7 +105,7 @@ pub(super) fn forget_all_but(
     }
 }
 
-/// What is registered of a target, by whomever.
+/// The instances of a target that any agent has registered, by id.
 fn there(registry: &mut Registry, target: &Target) -> BTreeMap<String, Arc<Instance>> {
     let (_, host) = registry.node(&target.to_string());
     let instances = host.into_iter().flat_map(|host| host.instances);
@@ -115,7 +118,8 @@ fn records(host: &str, id: &str, service: &Service, check: Check) -> [(Key, Valu
     [(Key::Service(host.to_owned(), id.to_owned()), service), (key, Value::Check(check))]
 }
 
-/// What the node says of an instance. If that is the same as before, so is its time.
+/// The check that reflects the state of an instance's znode. If status and output are unchanged, it
+/// keeps its timestamp.
 fn check(id: &str, old: Option<&Arc<Instance>>, said: (Status, &str), wall: WallTime) -> Check {
     let (status, output) = said;
     let old = old.and_then(|old| old.checks.first()).map(|view| &view.check);
@@ -130,10 +134,10 @@ fn check(id: &str, old: Option<&Arc<Instance>>, said: (Status, &str), wall: Wall
     }
 }
 
-/// The key of metadata by which a host is known to stand for a target.
+/// The metadata key that marks a host as representing a target.
 const BRIDGE: &str = "bridge";
 const THERE: &str = "its node is there";
 const OFF: &str = "it does not want to be called";
 const GONE: &str = "its node is gone";
-/// For as long the registry may doubt that it is gone.
+/// How long the registry may distrust the loss of an instance, in milliseconds.
 const GONE_MAX_MS: u64 = 600_000;

@@ -1,6 +1,8 @@
-//! Cleans up behind agents that have gone: one agent at a time does it for all.
+//! The janitor cleans up after agents that have failed or left. One elected agent does this for
+//! all.
 //!
-//! Nothing depends on that there is only one, since each step says what it has found before.
+//! Correctness does not depend on there being only one janitor, since each write is conditional on
+//! the state that was read.
 
 use super::operations::unsigned;
 use super::{Ensemble, PAUSE, Trouble};
@@ -10,8 +12,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 impl Ensemble {
-    /// Stands in line for the office, and holds it, for as long as the agent runs. It also tells the
-    /// operator whether the ensemble is there.
+    /// Campaigns for the janitor role and performs it, for as long as the agent runs. Also logs
+    /// when the ensemble becomes unreachable or reachable again.
     pub(super) async fn clean(self) {
         let mut is_lost = false;
         loop {
@@ -41,7 +43,8 @@ impl Ensemble {
         self.make_folders(client, &[]).await?;
         let guard = client.leadership(&self.0.layout.janitor()).take().await?;
         loop {
-            // Whoever begins a session now is in the second list at least.
+            // The order of the reads matters: a session created in between is at least in the
+            // second list.
             let held = client.children(&self.0.layout.all_held()).await?;
             let sessions = self.0.layout.sessions();
             let (alive, mut change) = client.children_watched(&sessions).await?;
@@ -60,7 +63,7 @@ impl Ensemble {
         }
     }
 
-    /// Deletes the delays that are over, and says when to look again.
+    /// Deletes expired lock delays, and returns the time until the next pass.
     async fn end_delays(&self, client: &Client) -> Result<Duration, Trouble> {
         let folder = self.0.layout.delays();
         let names = client.children(&folder).await?;
@@ -87,5 +90,5 @@ impl Ensemble {
     }
 }
 
-/// How often to look when nothing happens.
+/// The interval between passes when nothing changes.
 const LONG: Duration = Duration::from_secs(60);

@@ -1,4 +1,4 @@
-//! Does plans: reads, writes, and again if somebody was quicker.
+//! Executes plans optimistically: reads, writes, and retries after a conflict.
 
 use super::{Ensemble, Trouble};
 use consul::Wait;
@@ -6,7 +6,7 @@ use consul::kv::{Node, Operation, Outcome, Plan, Read, View, Write};
 use quorate_client::{Bytes, Call, Client, Error, Mode, OpResult, Stat, Transaction, if_there};
 use tokio::time::Instant;
 
-/// A read on its way.
+/// A read in flight.
 enum Asked {
     Node(Call<(Bytes, Stat)>),
     Children(Call<Vec<String>>),
@@ -14,7 +14,7 @@ enum Asked {
 }
 
 impl Ensemble {
-    /// Does operations, all or none. A deletion in steps goes on until nothing is left.
+    /// Executes operations atomically. A stepwise deletion repeats until no key is left.
     pub(super) async fn run(
         &self,
         operations: &[Operation],
@@ -39,7 +39,7 @@ impl Ensemble {
     ) -> Result<Outcome, Trouble> {
         for attempt in 1..=ATTEMPTS_MAX {
             let plan = self.plan(client, operations, is_stale).await?;
-            // A list is as good without a common moment: its index is that of its first read.
+            // A list need not be a consistent snapshot: its index is that of its first read.
             let is_enough = operations.len() == 1 && attempt >= READS_MAX;
             if let Some(outcome) = self.commit(client, plan, is_enough).await? {
                 return Ok(outcome);
@@ -54,7 +54,8 @@ impl Ensemble {
         operations: &[Operation],
         is_stale: bool,
     ) -> Result<Plan, Trouble> {
-        // The reads wait behind it at the server, and nobody waits for the answer in between.
+        // The sync is pipelined: the server queues the reads after it, so it costs no extra round
+        // trip.
         let synced = (!is_stale).then(|| client.sync("/"));
         let mut view = View::default();
         let mut size = 0;
@@ -70,7 +71,7 @@ impl Ensemble {
         Ok(plan)
     }
 
-    /// Reads what a plan needs, many at once. `size` counts the bytes.
+    /// Performs the reads that a plan needs, pipelined. `size` accumulates the bytes read.
     async fn read(
         &self,
         client: &Client,
@@ -110,7 +111,7 @@ impl Ensemble {
         Ok(())
     }
 
-    /// Does a plan. `None` if somebody was quicker: then it must be made anew.
+    /// Commits a plan. `None` after a conflict, in which case the caller must plan again.
     async fn commit(
         &self,
         client: &Client,
@@ -140,7 +141,8 @@ impl Ensemble {
         }
     }
 
-    /// Creates the folders that are missing: those of keys go when their last key does.
+    /// Creates missing parent znodes. The parents of keys are containers, which are deleted after
+    /// their last key.
     pub(super) async fn make_folders(
         &self,
         client: &Client,
@@ -154,13 +156,13 @@ impl Ensemble {
         let mut calls: Vec<_> = base.iter().map(|path| create(path, Mode::Persistent)).collect();
         if !folders.is_empty() {
             let marked = client.set(&self.0.layout.folder_mark(), "", None);
-            // The first one is the permanent folder of all keys.
+            // The first entry is the persistent root of all keys.
             calls.extend(folders[1..].iter().map(|path| create(path, Mode::Container)));
             marked.await?;
         }
         for call in calls {
             match call.await {
-                // Somebody may have deleted one above it in between: the caller finds that out.
+                // An ancestor may have been deleted in the meantime. The caller detects that.
                 Ok(_) | Err(Error::NodeExists | Error::NoNode) => {}
                 Err(error) => return Err(error.into()),
             }
@@ -168,7 +170,8 @@ impl Ensemble {
         Ok(())
     }
 
-    /// Waits until an operation has an answer with a later index than the client's, or time is over.
+    /// Blocks until the result of an operation has a higher index than the client's, or until the
+    /// wait time expires.
     pub(super) async fn wait(&self, operation: &Operation, wait: Wait) -> Result<(), Trouble> {
         let path = if let Operation::Get(key) = operation {
             self.0.layout.key(key)
@@ -183,7 +186,7 @@ impl Ensemble {
             let (stat, mut change) = client.exists_watched(&path).await?;
             let index = match stat {
                 Some(stat) => unsigned(stat.mzxid),
-                // What is not there has the index of the folders above it.
+                // A missing key takes its index from its ancestors.
                 None => self.run_once(&client, std::slice::from_ref(operation), true).await?.index,
             };
             if index > wait.index || tokio::time::timeout_at(until, change.next()).await.is_err() {
@@ -193,7 +196,7 @@ impl Ensemble {
     }
 }
 
-/// Whether all of these nodes are still there, and as they were.
+/// Whether all of these znodes still exist unchanged.
 async fn holds(client: &Client, proof: &[(String, Option<u64>)]) -> Result<bool, Trouble> {
     let calls: Vec<_> = proof.iter().map(|(path, _)| client.exists(path)).collect();
     let mut holds = true;
@@ -204,7 +207,7 @@ async fn holds(client: &Client, proof: &[(String, Option<u64>)]) -> Result<bool,
     Ok(holds)
 }
 
-/// The request that does these writes, and about its size.
+/// The multi request for these writes, and its approximate size in bytes.
 fn transaction(writes: &[Write]) -> (Transaction, usize) {
     let mut size = 0;
     let transaction = writes.iter().fold(Transaction::new(), |all, write| {
@@ -223,7 +226,7 @@ fn transaction(writes: &[Write]) -> (Transaction, usize) {
     (transaction, size)
 }
 
-/// The number of the transaction that a result belongs to.
+/// The zxid of the transaction that produced a result.
 fn number(result: &OpResult) -> Option<u64> {
     match result {
         OpResult::Created(_, stat) | OpResult::Set(stat) => Some(unsigned(stat.mzxid)),
@@ -245,15 +248,15 @@ pub(super) fn unsigned(number: i64) -> u64 {
     u64::try_from(number).unwrap_or(0)
 }
 
-/// How often somebody else may be quicker.
+/// How many attempts are made before conflicts fail the request.
 const ATTEMPTS_MAX: usize = 50;
-/// How often a list is read before it may mix several states.
+/// How many times a list is read before a result that mixes several states is accepted.
 const READS_MAX: usize = 4;
-/// Reads of one client that wait for their answers.
+/// The maximum number of reads in flight for one client request.
 pub(super) const PIPELINE_MAX: usize = 64;
-/// What the values of one answer may take.
+/// The maximum total size of the values in one response.
 const LIST_MAX_BYTES: usize = 64 << 20;
-/// Servers take requests of less than 1 MiB.
+/// Servers accept only requests smaller than 1 MiB.
 const REQUEST_MAX_BYTES: usize = 1_000_000;
-/// What an operation takes beside its path and its data: lengths, an access list and flags.
+/// The bytes that an operation needs besides its path and data: lengths, an ACL and flags.
 const OPERATION_SIZE: usize = 60;

@@ -1,4 +1,5 @@
-//! Sessions of clients: nodes that end with this agent, and that it ends when their time is over.
+//! Consul sessions: ephemeral znodes that disappear with this agent, and that the agent deletes
+//! when their TTL expires.
 
 use super::operations::{PIPELINE_MAX, unsigned};
 use super::{Ensemble, PAUSE, Trouble};
@@ -11,11 +12,11 @@ use registry::{Registry, Topic};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// A session with its id, and the index of its creation.
+/// A session with its id and its creation index.
 type Listed = (String, Session, u64);
 
 impl Ensemble {
-    /// Begins a session, and returns its id.
+    /// Creates a session and returns its id.
     pub(super) async fn create_session(
         &self,
         client: &Client,
@@ -29,7 +30,7 @@ impl Ensemble {
         let data = Bytes::from(serde_json::to_vec(session).expect("all keys are texts"));
         let layout = &self.0.layout;
         let create = || {
-            // What the second one says is needed when the first one is gone.
+            // The persistent copy is needed for the cleanup after the ephemeral znode is deleted.
             let both = Transaction::new()
                 .create(&layout.session(&id), data.clone(), Mode::Ephemeral)
                 .create(&layout.held(&id), data.clone(), Mode::Persistent);
@@ -48,13 +49,14 @@ impl Ensemble {
         Ok(id)
     }
 
-    /// Ends a session of this agent when nobody renews it, or a check fails. A renewal writes the
-    /// node, at whichever agent.
+    /// Ends a session of this agent when it is not renewed in time or when one of its checks fails.
+    /// A renewal, through any agent, writes the session's znode.
     async fn keep_session(self, client: Client, id: String, session: Session) {
         let path = self.0.layout.session(&id);
         while !client.status().state.is_final() {
             let Ok((stat, mut change)) = client.exists_watched(&path).await else {
-                // Later it goes on, or the session is over with the client's.
+                // Retry later, unless the session has ended along with the agent's ZooKeeper
+                // session.
                 tokio::time::sleep(PAUSE).await;
                 continue;
             };
@@ -65,11 +67,11 @@ impl Ensemble {
                 () = rest(session.patience()) => Some(stat.version),
             };
             match client.delete(&path, version).await {
-                // Somebody has renewed it in this moment.
+                // The session was renewed just now.
                 Err(Error::BadVersion) => {}
                 Ok(()) | Err(Error::NoNode) => {
                     tracing::debug!(id, "a session has ended by itself");
-                    // If that fails, the janitor does it.
+                    // If this fails, the janitor releases the locks.
                     let _ = self.free(&client, &id).await;
                     return;
                 }
@@ -78,7 +80,7 @@ impl Ensemble {
         }
     }
 
-    /// Waits until a check fails that a session depends on.
+    /// Waits until a check that the session depends on fails.
     async fn failing(&self, session: &Session) {
         if depends(session).next().is_none() {
             return std::future::pending().await;
@@ -98,13 +100,13 @@ impl Ensemble {
         }
     }
 
-    /// Ends a session. What it held is free when this returns.
+    /// Ends a session. Its locks have been released when this returns.
     pub(super) async fn end_session(&self, client: &Client, id: &str) -> Result<(), Trouble> {
         if_there(client.delete(&self.0.layout.session(id), None).await)?;
         self.free(client, id).await
     }
 
-    /// Frees what a session held that is over. Several agents may do that at the same time.
+    /// Releases the locks of a session that has ended. Several agents may do this concurrently.
     pub(super) async fn free(&self, client: &Client, id: &str) -> Result<(), Trouble> {
         let folder = self.0.layout.held(id);
         let (held, session) = (client.children(&folder), client.get(&folder));
@@ -118,13 +120,13 @@ impl Ensemble {
             self.run_once(client, &[free], false).await?;
         }
         match client.delete(&folder, None).await {
-            // Somebody else has begun with it, and ends it.
+            // Another agent has started the same cleanup and will finish it.
             Ok(()) | Err(Error::NoNode | Error::NotEmpty) => Ok(()),
             Err(error) => Err(error.into()),
         }
     }
 
-    /// Lets a session live longer. `None` if it is over.
+    /// Renews a session. `None` if it has already ended.
     pub(super) async fn renew_session(
         &self,
         client: &Client,
@@ -137,7 +139,7 @@ impl Ensemble {
         Ok(renewed.map(|_| (id.to_owned(), session, unsigned(stat.czxid))))
     }
 
-    /// Sessions, and the index of the last beginning or end of one.
+    /// Lists sessions, with the index at which a session was last created or ended.
     pub(super) async fn sessions(
         &self,
         which: &Which,
@@ -192,13 +194,13 @@ impl Ensemble {
     }
 }
 
-/// The checks that a session ends with, beside the agent itself.
+/// The checks whose failure ends a session, excluding the agent's own liveness check.
 fn depends(session: &Session) -> impl Iterator<Item = &String> {
     let all = session.node_checks.iter().chain(&session.service_checks);
     all.filter(|check| *check != AGENT)
 }
 
-/// What is wrong with a check that a session depends on, in Consul's words.
+/// Consul's error message if a check that the session depends on is missing or critical.
 fn complaint(registry: &Registry, session: &Session) -> Option<String> {
     let complaint = |id: &String| {
         let key = Key::Check(registry.name().to_owned(), id.clone());
@@ -211,7 +213,7 @@ fn complaint(registry: &Registry, session: &Session) -> Option<String> {
     depends(session).find_map(complaint)
 }
 
-/// Sleeps so long; for ever without an end.
+/// Sleeps for the given time, or indefinitely for `None`.
 async fn rest(time: Option<Duration>) {
     match time {
         Some(time) => tokio::time::sleep(time).await,
@@ -219,7 +221,7 @@ async fn rest(time: Option<Duration>) {
     }
 }
 
-/// The check that stands for a host's agent. Its sessions end with it anyway.
+/// The check that represents the liveness of a host's agent. Sessions end with their agent anyway.
 const AGENT: &str = "serfHealth";
-/// After this much time without a change, a question is asked anew.
+/// The wait for a failing check is restarted after this time without a change.
 const LONG: Duration = Duration::from_secs(3600);

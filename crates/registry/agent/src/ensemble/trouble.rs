@@ -1,4 +1,4 @@
-//! Why the ensemble could not do what a client wants, in the words that Consul's clients know.
+//! Errors of requests to the ensemble, worded as Consul's clients expect them.
 
 use consul::{Answer, Stored};
 use quorate_client::Error;
@@ -7,20 +7,21 @@ use quorate_client::Error;
 pub(super) enum Trouble {
     #[error("{0}")]
     Client(#[from] Error),
-    /// Others were quicker each time.
+    /// Every attempt conflicted with a concurrent write.
     #[error("others change the same keys all the time: try again")]
     Busy,
     #[error("these keys have more than {0} MiB: ask for a part of them, or for their names")]
     TooMuch(usize),
     #[error("a transaction of {0} bytes is too large: it writes more than 1 MiB")]
     TooLarge(usize),
-    /// A check that a session depends on is not there, or fails.
+    /// A check that a session depends on is missing or critical.
     #[error("{0}")]
     Check(String),
 }
 
 impl Trouble {
-    /// Clients try again at the status 500, and take other ones for their own mistakes.
+    /// The HTTP response for this error. Clients retry after status 500, and treat any other status
+    /// as their own error.
     pub(super) fn answer(&self, servers: &str) -> Answer {
         match self {
             Trouble::Client(error @ (Error::NoAuth | Error::AuthFailed)) => {

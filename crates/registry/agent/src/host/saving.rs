@@ -1,4 +1,4 @@
-//! What an agent writes down for its next start.
+//! Persists an agent's state for its next start.
 
 use super::Host;
 use crate::clock::wall_time;
@@ -8,12 +8,12 @@ use std::io;
 use std::time::Duration;
 
 impl Host {
-    /// The checks that callers had defined before this start.
+    /// The checks that clients had defined before this start.
     pub(crate) fn saved_checks(&self) -> Vec<Definition> {
         self.0.store.as_ref().map(Store::checks).unwrap_or_default()
     }
 
-    /// Keeps these checks for the next start.
+    /// Saves these checks for the next start.
     pub(crate) fn save_checks(&self, checks: &[Definition]) {
         if let Some(store) = &self.0.store
             && let Err(error) = store.save_checks(checks)
@@ -22,7 +22,7 @@ impl Host {
         }
     }
 
-    /// Writes down what is known, whenever that has changed.
+    /// Periodically saves the registry's state if it has changed.
     pub(super) async fn keep(self) {
         let mut saved = None;
         while self.0.store.is_some() {
@@ -34,8 +34,8 @@ impl Host {
         }
     }
 
-    /// Writes down what this agent itself has registered, if that has changed. Who waits for others
-    /// to do so mostly finds that they have written his, too.
+    /// Saves this agent's own registrations if they have changed. A caller that waits for a
+    /// concurrent save usually finds that the save included its change too.
     pub(crate) async fn save_own(&self) {
         let Some(store) = self.0.store.clone() else { return };
         let mut saved = self.0.own_saved.lock().await;
@@ -53,7 +53,7 @@ impl Host {
         }
     }
 
-    /// Writes down what is known now. Returns whether that has worked.
+    /// Saves the registry's current state. Returns whether that succeeded.
     pub(super) async fn save(&self) -> bool {
         let Some(store) = self.0.store.clone() else { return false };
         let state = self.with_registry(|registry, _, _| registry.state(wall_time()));
@@ -68,5 +68,5 @@ impl Host {
     }
 }
 
-/// Others know all but what is this agent's own.
+/// Saving can be infrequent, because other agents have everything except this agent's own records.
 const SAVE_EVERY: Duration = Duration::from_secs(10);

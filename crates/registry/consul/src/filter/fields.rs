@@ -1,21 +1,21 @@
-//! Which fields an expression may name, and of which kind they are.
+//! The fields that an expression may refer to, and their types.
 
 use serde_json::{Value, json};
 
 /// A field of an object.
 pub(crate) type Field = (&'static str, Kind);
 
-/// What a field has.
+/// The type of a field.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Kind {
     Text,
     Number,
     Flag,
-    /// A list of texts.
+    /// A list of strings.
     Texts,
-    /// Texts by their keys.
+    /// A map of strings.
     Pairs,
-    /// Objects by their keys.
+    /// A map of objects.
     Map(&'static [Field]),
     Object(&'static [Field]),
     /// A list of objects.
@@ -23,7 +23,7 @@ pub(crate) enum Kind {
 }
 
 impl Kind {
-    /// What stands for such a field if it was left out, since it is empty.
+    /// The zero value of this type, used for a field that was omitted because it is empty.
     pub(super) fn blank(self) -> Value {
         match self {
             Kind::Text => json!(""),
@@ -60,7 +60,7 @@ pub(crate) const SERVICE: &[Field] = &[
     ("EnableTagOverride", Kind::Flag),
 ];
 
-/// An instance with its host in one.
+/// An instance and its host, flattened into one object.
 pub(crate) const SERVICE_NODE: &[Field] = &[
     ("ID", Kind::Text),
     ("Node", Kind::Text),

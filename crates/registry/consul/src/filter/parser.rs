@@ -1,4 +1,4 @@
-//! Reads expressions: `or` binds less than `and`, and that less than `not`.
+//! The parser of filter expressions. `not` has the highest precedence, then `and`, then `or`.
 
 use super::fields::{Field, Kind};
 use super::{Effort, Expression, Match, Test, Wrong};
@@ -6,7 +6,7 @@ use crate::options;
 use regex::bytes::RegexBuilder;
 use serde_json::Value;
 
-/// Reads a whole expression on objects with these fields.
+/// Parses a complete expression on objects with these fields.
 pub(super) fn parse(text: &str, fields: &'static [Field]) -> Result<Expression, Wrong> {
     let mut parser = Parser { text, at: 0, fields, depth: 0, regexes: 0 };
     if text.len() > LENGTH_MAX {
@@ -24,19 +24,19 @@ pub(super) fn parse(text: &str, fields: &'static [Field]) -> Result<Expression, 
 
 struct Parser<'t> {
     text: &'t str,
-    /// In bytes.
+    /// The current offset, in bytes.
     at: usize,
     fields: &'static [Field],
     depth: usize,
     regexes: usize,
 }
 
-/// Half of a comparison.
+/// One side of a comparison.
 struct Operand {
     at: usize,
-    /// As a value.
+    /// The operand read as a literal value.
     text: String,
-    /// As the name of a field. `None` if it is a number or has quotes.
+    /// The operand read as a field path. `None` if it is a number or is quoted.
     path: Option<Vec<String>>,
 }
 
@@ -136,7 +136,7 @@ impl Parser<'_> {
         }
     }
 
-    /// What the field is to be compared with, if its kind can be compared so.
+    /// Builds the test for a field. Fails if the field's type does not support the operator.
     fn test(
         &mut self,
         kind: Kind,
@@ -182,7 +182,7 @@ impl Parser<'_> {
             return Err(self.wrong(at, format!("more than {REGEXES_MAX} regular expressions")));
         }
         let mut builder = RegexBuilder::new(pattern);
-        // As in Go, `\w` and its like are ASCII's.
+        // As in Go, `\w` and similar classes match only ASCII.
         builder.unicode(false).size_limit(REGEX_MAX_BYTES).dfa_size_limit(DFA_MAX_BYTES);
         match builder.build() {
             Ok(regex) => Ok(Test::Matches(regex)),
@@ -194,7 +194,7 @@ impl Parser<'_> {
         }
     }
 
-    /// The kind of a field, and whether one must know a key to find it.
+    /// The type of a field, and whether its path includes a map key.
     fn resolve(&self, path: &[String], at: usize) -> Result<(Kind, bool), Wrong> {
         let (mut kind, mut is_key) = (Kind::Object(self.fields), false);
         for name in path {
@@ -222,7 +222,7 @@ impl Parser<'_> {
         Ok((kind, is_key))
     }
 
-    /// A text in quotes, a number, or a name such as `Service.Meta["a-b"]`.
+    /// Parses a quoted string, a number, or a selector such as `Service.Meta["a-b"]`.
     fn operand(&mut self) -> Result<Operand, Wrong> {
         self.skip_space();
         let at = self.at;
@@ -265,7 +265,7 @@ impl Parser<'_> {
         }
     }
 
-    /// In `"` with escapes, or in `` ` `` as it is.
+    /// Parses a string: in `"` with escapes, or raw in `` ` ``.
     fn quoted(&mut self) -> Result<String, Wrong> {
         let start = self.at;
         let mut chars = self.rest().char_indices();
@@ -296,7 +296,7 @@ impl Parser<'_> {
         Err(self.wrong(start, "the quotes do not end"))
     }
 
-    /// Takes a word, if it comes next as a whole.
+    /// Consumes a keyword if it is the next whole word.
     fn word(&mut self, word: &str) -> bool {
         self.skip_space();
         let Some(behind) = self.rest().strip_prefix(word) else { return false };
@@ -338,13 +338,14 @@ fn names(fields: &[Field]) -> String {
     fields.iter().map(|(name, _)| *name).collect::<Vec<_>>().join(", ")
 }
 
-/// Of an expression, in bytes. People write some hundred.
+/// The maximum length of an expression, in bytes. Typical expressions have a few hundred.
 const LENGTH_MAX: usize = 4096;
-/// Of parentheses and `not`.
+/// The maximum nesting depth of parentheses and `not`.
 const DEPTH_MAX: usize = 32;
-/// In one expression.
+/// The maximum number of regular expressions in one filter.
 const REGEXES_MAX: usize = 8;
-/// Of a compiled regular expression. The worst ones take time in proportion to it.
+/// The maximum size of a compiled regular expression. Worst-case matching time is proportional to
+/// it.
 const REGEX_MAX_BYTES: usize = 16 << 10;
-/// Of what it remembers while it runs.
+/// The maximum size of a regular expression's DFA cache.
 const DFA_MAX_BYTES: usize = 256 << 10;

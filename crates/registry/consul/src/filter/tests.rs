@@ -1,4 +1,4 @@
-//! Expressions that hold or do not, and those that are none.
+//! Tests of matching, non-matching and invalid expressions.
 
 use super::{Field, Filter, fields::Kind};
 use crate::filter::{CHECK, ENTRY, NODE, SERVICE, SERVICE_NODE};
@@ -41,18 +41,18 @@ fn expressions_hold_or_do_not() {
         ("Service.EnableTagOverride == false", true),
         ("Service.TaggedAddresses.lan.Port == 80", true),
         ("Service.Weights.Passing != 10", false),
-        // One check that fits is enough, also for one that is not something.
+        // One matching check is enough, even with a negated operator.
         (r#"Checks.Status == "passing""#, true),
         (r#"Checks.Status != "passing""#, true),
         (r#"Checks.Status == "critical""#, false),
         ("Checks is empty", false),
-        // What is not there is nothing else either.
+        // A missing map key equals no value, not even the empty string.
         (r#"Service.Meta.zone == """#, false),
         (r#"Service.Meta.zone != "a""#, true),
         (r#"Service.Meta.zone matches ".*""#, false),
         (r#"Service.Kind == """#, true),
         ("Node.TaggedAddresses is empty", true),
-        // `and` before `or`, and `not` before both.
+        // `and` binds tighter than `or`, and `not` tighter than both.
         ("Service.Port == 1 and Service.Port == 2 or Service.Port == 8080", true),
         ("Service.Port == 1 and (Service.Port == 2 or Service.Port == 8080)", false),
         ("not Service.Port == 1 and Service.Port == 8080", true),
@@ -99,7 +99,7 @@ fn a_wrong_expression_names_the_place() {
     }
 }
 
-/// An expression on the entry above that is known to hold or not.
+/// Generates an expression on the entry above, with its expected result.
 fn expressions() -> impl Strategy<Value = (String, bool)> {
     let leaf = prop_oneof![
         any::<bool>().prop_map(|is| (format!("Service.Port == {}", if is { 8080 } else { 1 }), is)),
@@ -149,7 +149,7 @@ proptest! {
     }
 }
 
-/// The names of fields are those that clients read.
+/// The field names in filters are the ones that clients see in responses.
 #[test]
 fn fields_are_those_of_answers() {
     fn compare(fields: &[Field], object: &Value) {

@@ -1,4 +1,4 @@
-//! What each operation does. It sees what those before it have done.
+//! The semantics of each operation. An operation sees the effects of the operations before it.
 
 use crate::kv::draft::{Draft, Found, Stop};
 use crate::kv::operation::{Entry, Failure, Operation};
@@ -7,7 +7,7 @@ use bytes::Bytes;
 use std::time::Duration;
 
 impl Draft<'_> {
-    /// Does an operation, and returns the keys that it shows.
+    /// Applies an operation, and returns the entries of its result.
     pub(crate) fn apply(
         &mut self,
         operation: &Operation,
@@ -75,7 +75,8 @@ impl Draft<'_> {
             return wrong("missing session".to_owned());
         }
         let (hold, delay) = (self.layout.hold(session, key), self.layout.delay(key));
-        // All are read at once.
+        // Request all reads before returning on the first missing one, so that they are sent
+        // together.
         let before = self.entry(key);
         let owner = self.other(self.layout.session(session));
         let (held, pause) = (self.hold(&hold, key), self.other(delay.clone()));
@@ -118,7 +119,7 @@ impl Draft<'_> {
         }
     }
 
-    /// Takes a lock from a session that has ended.
+    /// Releases the lock of a session that has ended.
     fn free(
         &mut self,
         key: &str,
@@ -144,7 +145,7 @@ impl Draft<'_> {
         Ok(self.write(key, Record { value, flags, locks, session: String::new() }))
     }
 
-    /// Forgets that a session holds a key.
+    /// Deletes the znode that records that a session holds a key.
     fn let_go(&mut self, key: &str, session: &str) -> Found<()> {
         let hold = self.layout.hold(session, key);
         if self.hold(&hold, key)?.is_some() {
@@ -161,7 +162,8 @@ impl Draft<'_> {
         Ok(())
     }
 
-    /// Deletes keys without having read them. What sessions hold of them is left to their end.
+    /// Deletes keys without reading them. The znodes that record their locks are cleaned up when
+    /// the sessions end.
     fn delete_all(&mut self, prefix: &str, is_stepwise: bool) -> Found<Vec<String>> {
         let names = self.names(prefix)?;
         let mut size = 0;
@@ -223,12 +225,12 @@ fn wrong<T>(why: String) -> Found<T> {
     Err(Stop::Failed(Failure::Wrong(why)))
 }
 
-/// The length of a delay. A node that somebody else has written holds nobody up.
+/// Parses the length of a lock delay. Data that another program wrote counts as no delay.
 fn milliseconds(data: &[u8]) -> i64 {
     str::from_utf8(data).ok().and_then(|text| text.parse().ok()).unwrap_or(0)
 }
 
-/// What an operation takes in a request, beside its path.
+/// The bytes that an operation needs in a request, besides its path.
 const OPERATION_SIZE: usize = 20;
-/// The paths that one step deletes. Servers take requests of less than 1 MiB.
+/// The size limit of one deletion step. Servers accept only requests smaller than 1 MiB.
 const STEP_MAX_BYTES: usize = 512 << 10;

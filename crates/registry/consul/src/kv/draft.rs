@@ -1,4 +1,5 @@
-//! The state of a plan in the making: what was read, changed by the operations so far.
+//! The state of a plan under construction: the data that was read, with the operations so far
+//! applied.
 
 use crate::kv::layout::{Child, Layout, folder_of};
 use crate::kv::operation::{Entry, Failure};
@@ -9,26 +10,26 @@ use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
-/// A plan in the making.
+/// A plan under construction.
 #[derive(Debug)]
 pub(crate) struct Draft<'a> {
     pub(crate) layout: &'a Layout,
     view: &'a View,
-    /// What must be read first: folders, then the rest. A folder's version proves only what was read
-    /// after it.
+    /// The reads that are still needed: directories first, then the rest. A directory's version
+    /// validates only the data that was read after it.
     missing: (Vec<Read>, Vec<Read>),
     keys: BTreeMap<String, Slot>,
-    /// Nodes that are no keys.
+    /// The znodes that are not keys.
     others: BTreeMap<String, Other>,
-    /// Whether anything may be written: then more must be known.
+    /// Whether any operation may write. Writes require additional reads.
     has_writes: bool,
-    /// Folders in which nothing may change, and marks.
+    /// The directories and marks that must not change.
     guards: BTreeMap<String, Option<State>>,
-    /// Of what was read so far.
+    /// The index of the data read so far.
     pub(crate) index: u64,
 }
 
-/// A key as it was, and as it is to be.
+/// A key's state as it was read, and its new state.
 #[derive(Clone, Debug)]
 pub(crate) struct Slot {
     before: Option<Node>,
@@ -43,32 +44,32 @@ struct Other {
     is_written: bool,
 }
 
-/// What says that a node is the same as before.
+/// The values that show whether a znode is unchanged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct State {
-    /// For those who write: it begins anew when the node is created anew.
+    /// The version, for conditional writes. It restarts when the znode is recreated.
     pub(crate) version: i32,
-    /// For those who read again.
+    /// The zxid of the last change, for validation by reading again.
     pub(crate) modified: u64,
 }
 
 /// Why an operation has no result.
 #[derive(Clone, Debug)]
 pub(crate) enum Stop {
-    /// Something must be read first.
+    /// More reads are needed first.
     Unknown,
     Failed(Failure),
 }
 
-/// What a draft changes.
+/// The changes of a finished draft.
 #[derive(Debug, Default)]
 pub(crate) struct Changes {
-    /// Nodes that must be there, in this state if there is one.
+    /// The znodes that must exist, in the given state if one is specified.
     pub(crate) proof: Vec<(String, Option<State>)>,
     pub(crate) writes: Vec<Write>,
-    /// Those above the keys that change.
+    /// The directories above the changed keys.
     pub(crate) folders: BTreeSet<String>,
-    /// The marks of keys that are deleted.
+    /// The marks of the deleted keys.
     pub(crate) touched: BTreeSet<String>,
 }
 
@@ -88,14 +89,14 @@ impl<'a> Draft<'a> {
         }
     }
 
-    /// The keys that begin with a text, among those that were looked at.
+    /// The keys with this prefix that the operations have accessed so far.
     pub(crate) fn below(&self, prefix: &str) -> impl Iterator<Item = (&String, &Slot)> {
         let from = (Bound::Included(prefix), Bound::Unbounded);
         let prefix = prefix.to_owned();
         self.keys.range::<str, _>(from).take_while(move |(key, _)| key.starts_with(&prefix))
     }
 
-    /// The names of all keys that begin with a text, as they were read.
+    /// The names of all keys with this prefix, as they were read.
     pub(crate) fn names(&mut self, prefix: &str) -> Found<Vec<String>> {
         let start = folder_of(prefix);
         let top = self.layout.folder(prefix);
@@ -126,9 +127,10 @@ impl<'a> Draft<'a> {
         if is_known { Ok(keys) } else { Err(Stop::Unknown) }
     }
 
-    /// Notes the deepest folder on the way to a key or to others with this start: while its version
-    /// stays, nothing has changed there. That holds for what was `seen` after it: if it returns
-    /// false, that must be read anew.
+    /// Guards the deepest existing directory above a key or prefix: while its version is unchanged,
+    /// nothing below it has changed. This covers only data that was read after the directory.
+    /// `seen` is the position of that read, and the caller must repeat the read if this returns
+    /// false.
     fn guard(&mut self, prefix: &str, seen: Option<u64>) -> bool {
         let mut deepest = None;
         let mark = self.layout.folder_mark();
@@ -152,9 +154,9 @@ impl<'a> Draft<'a> {
         is_before
     }
 
-    /// Leaves everything as it was read.
+    /// Discards all changes.
     fn undo(&mut self) {
-        // A folder's version stands for what was not read.
+        // Keys that were not read are covered by their directory's version.
         let is_read = |slot: &Slot| slot.before.as_ref().is_none_or(|node| node.version != ANY);
         self.keys.retain(|_, slot| is_read(slot));
         for slot in self.keys.values_mut() {
@@ -167,7 +169,7 @@ impl<'a> Draft<'a> {
         });
     }
 
-    /// Demands that a mark stays as it is. Returns false if it must be read first.
+    /// Requires that a mark stays unchanged. Returns false if the mark must be read first.
     fn marked(&mut self, path: String) -> bool {
         let Some((_, node)) = self.view.node(&path) else {
             self.missing.0.push(Read::Node(path));
@@ -177,14 +179,14 @@ impl<'a> Draft<'a> {
         true
     }
 
-    /// Whether a folder that was read before a key proves that the key has not changed.
+    /// Whether a guarded directory that was read before a key proves that the key is unchanged.
     fn is_guarded(&self, key: &str, path: &str) -> bool {
         let at = |path: &str| self.view.node(path).map(|(at, _)| at);
         let is_guard = |folder: &String| self.guards.contains_key(folder) && at(folder) < at(path);
         !self.guards.is_empty() && self.layout.folders(key).iter().any(is_guard)
     }
 
-    /// A key as it is after the operations before this one.
+    /// A key's state after the preceding operations.
     pub(crate) fn entry(&mut self, key: &str) -> Found<Option<Entry>> {
         if let Some(slot) = self.keys.get(key) {
             return Ok(slot.entry(key));
@@ -192,7 +194,7 @@ impl<'a> Draft<'a> {
         let path = self.layout.key(key);
         let at = |path: &str| self.view.node(path).map(|(at, _)| at);
         let mark = self.layout.mark(key);
-        // A deletion after the mark was read is found out.
+        // Read the mark before the key, so that any later deletion is detected.
         let is_marked = !self.has_writes || at(&mark).is_some() && at(&mark) < at(&path);
         if self.has_writes {
             self.marked(mark);
@@ -208,8 +210,8 @@ impl<'a> Draft<'a> {
         Ok(entry)
     }
 
-    /// Writes a key that was looked at, and shows it without its value. What is the same already is
-    /// not written, so that nobody is woken.
+    /// Writes a key that has been read, and returns its entry without the value. An unchanged
+    /// record is not written, so that no blocking query wakes up.
     pub(crate) fn write(&mut self, key: &str, record: Record) -> Vec<Entry> {
         let slot = self.keys.get_mut(key).expect("it was looked at");
         slot.is_changed |= slot.now.as_ref() != Some(&record);
@@ -223,14 +225,14 @@ impl<'a> Draft<'a> {
         slot.now = None;
     }
 
-    /// Removes a key that is there, in whatever version, if no operation has looked at it.
+    /// Deletes an existing key at any version, unless an operation has already accessed it.
     pub(crate) fn remove_unread(&mut self, key: &str) {
         let any = Node { version: ANY, ..Node::default() };
         let slot = Slot { before: Some(any), now: None, is_changed: true };
         self.keys.entry(key.to_owned()).or_insert(slot);
     }
 
-    /// A node that is no key.
+    /// Reads a znode that is not a key.
     pub(crate) fn other(&mut self, path: String) -> Found<Option<Node>> {
         if !self.others.contains_key(&path) {
             let Some((_, node)) = self.view.node(&path) else {
@@ -246,7 +248,8 @@ impl<'a> Draft<'a> {
         Ok(other.now.clone().map(|data| Node { data, ..node() }))
     }
 
-    /// The node that says that a session holds a key, in no older state than the key itself.
+    /// Reads the znode that records that a session holds a key. That read must be no older than the
+    /// read of the key.
     pub(crate) fn hold(&mut self, path: &str, key: &str) -> Found<Option<Node>> {
         let at = |path: &str| self.view.node(path).map(|(at, _)| at);
         if at(path) < at(&self.layout.key(key)) {
@@ -268,8 +271,8 @@ impl<'a> Draft<'a> {
         })
     }
 
-    /// All changes, and the index of what was read; or what must be read first. If an operation has
-    /// failed, there are no changes, and the proof is about all that was read.
+    /// Returns all changes and the index of the data read, or the reads that are still needed. If
+    /// an operation failed, there are no changes, and the proof covers everything that was read.
     pub(crate) fn finish(mut self, has_failed: bool) -> Result<(Changes, u64), Vec<Read>> {
         if has_failed {
             self.undo();
@@ -352,5 +355,5 @@ impl Changes {
     }
 }
 
-/// The version of a node that was not read.
+/// The placeholder version of a znode that was not read.
 const ANY: i32 = -1;

@@ -1,11 +1,12 @@
-//! Any text as the name of a node, and back.
+//! Converts any string to a znode name and back.
 //!
-//! ZooKeeper refuses some characters and names. These, and the few that have a meaning here, are
-//! written as in an address on the web: `%` and two digits for each byte. Most names stay as they are.
+//! ZooKeeper rejects some characters and names. Those, and the few characters that have a meaning
+//! in this layout, are percent-encoded as in a URL: `%` and two hex digits per byte. Most names are
+//! unchanged.
 
 use std::fmt::Write;
 
-/// The name that stands for a text, which may be empty.
+/// The znode name for a string, which may be empty.
 pub(crate) fn escape(text: &str) -> String {
     if text.is_empty() {
         return EMPTY.to_owned();
@@ -24,8 +25,8 @@ pub(crate) fn escape(text: &str) -> String {
     name
 }
 
-/// The text that a name stands for. `None` if [`escape`] does not make such names: somebody else has
-/// created the node.
+/// The string that a znode name encodes. `None` if [`escape`] never produces this name, which means
+/// that another program created the znode.
 pub(crate) fn unescape(name: &str) -> Option<String> {
     if name == EMPTY {
         return Some(String::new());
@@ -46,15 +47,15 @@ fn digit(byte: u8) -> Option<u8> {
     char::from(byte).to_digit(16).and_then(|digit| u8::try_from(digit).ok())
 }
 
-/// Whether ZooKeeper takes a letter in names, and it means nothing here.
+/// Whether ZooKeeper accepts a character in names and it has no special meaning here.
 fn is_plain(letter: char) -> bool {
     let is_taken = matches!(letter, ' '..='~' | '\u{a0}'..='\u{d7ff}');
     is_taken && !matches!(letter, '%' | '/' | FOLDER)
 }
 
-/// Ends the names of folders, so that a key can have the name of one.
+/// The suffix of directory names. It lets a key and a directory have the same name.
 pub(crate) const FOLDER: char = '+';
-/// Stands for the empty text: a node must have a name.
+/// The encoding of the empty string, since a znode name cannot be empty.
 const EMPTY: &str = "%";
 
 #[cfg(test)]

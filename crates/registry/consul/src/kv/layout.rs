@@ -1,75 +1,75 @@
-//! Where the nodes are.
+//! The paths of the znodes.
 //!
 //! ```text
-//! FOLDER/keys/config+/db+/url    the key `config/db/url`
-//! FOLDER/sessions/ID             a session, which is ephemeral: it ends with its agent
-//! FOLDER/held/ID/KEY             a key that this session has locked; stays until that is undone
-//! FOLDER/delays/KEY              for how long nobody may lock the key, counted from the last write
-//! FOLDER/marks/NUMBER            written whenever one of the keys with this number is deleted
-//! FOLDER/marks/folders           written before a folder of keys is created
-//! FOLDER/clock                   written to learn the ensemble's time
-//! FOLDER/janitor                 the agents that stand in line to clean up behind the others
+//! ROOT/keys/config+/db+/url    the key `config/db/url`
+//! ROOT/sessions/ID             a session; ephemeral, so it ends with its agent
+//! ROOT/held/ID/KEY             a key that this session has locked; stays until it is released
+//! ROOT/delays/KEY              the key's lock delay, counted from this znode's last write
+//! ROOT/marks/NUMBER            written whenever a key that hashes to this number is deleted
+//! ROOT/marks/folders           written before a directory of keys is created
+//! ROOT/clock                   written to learn the ensemble's time
+//! ROOT/janitor                 the election of the agent that cleans up after other agents
 //! ```
 //!
-//! A node that is deleted and created anew begins with the version 0 again. So a version alone does
-//! not say that a key is the same as before: the version of its mark must have stayed as well.
+//! A znode that is deleted and recreated restarts at version 0. The version alone therefore does
+//! not prove that a key is unchanged: the version of the key's mark must be unchanged as well.
 
 use crate::kv::escape::{FOLDER, escape, unescape};
 
-/// The paths of all nodes, below one folder.
+/// The paths of all znodes below one root.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Layout {
     root: String,
 }
 
-/// What a node in a folder of keys is.
+/// The meaning of a znode in a directory of keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Child {
     Key(String),
-    /// With the slash at its end, as keys in it begin.
+    /// A subdirectory, as the prefix of its keys including the trailing slash.
     Folder(String),
 }
 
 impl Layout {
-    /// The nodes below this path, which begins with a slash and does not end with one.
+    /// The layout below `root`, which must start with a slash and must not end with one.
     #[must_use]
     pub fn new(root: &str) -> Layout {
         Layout { root: root.to_owned() }
     }
 
-    /// Whether a key or the start of one is short enough: each slash stands for a folder, and each
-    /// write of a key touches all of its folders.
+    /// Whether a key or prefix is within the limits. Slashes are limited because each one adds a
+    /// directory, and each write of a key updates all of its directories.
     #[must_use]
     pub fn takes(key: &str) -> bool {
         key.len() <= KEY_MAX_BYTES
             && key.bytes().filter(|byte| *byte == b'/').count() <= SLASHES_MAX
     }
 
-    /// The nodes that must always be there, each behind the one above it.
+    /// The znodes that must always exist, each listed after its parent.
     #[must_use]
     pub fn base(&self) -> Vec<String> {
         let above = self.root.match_indices('/').skip(1).map(|(at, _)| self.root[..at].to_owned());
         let marks = format!("{}/marks", self.root);
         let below = [self.keys(), self.sessions(), self.all_held(), self.delays(), marks];
         let marks = (0..MARKS).map(|number| self.numbered(number)).chain([self.folder_mark()]);
-        // The clock comes last: where it is, all others are.
+        // The clock is last, so if it exists, all the other znodes do.
         above.chain([self.root.clone()]).chain(below).chain(marks).chain([self.clock()]).collect()
     }
 
-    /// The folder of all keys.
+    /// The root directory of all keys.
     #[must_use]
     pub fn keys(&self) -> String {
         format!("{}/keys", self.root)
     }
 
-    /// The node of a key.
+    /// The znode of a key.
     #[must_use]
     pub fn key(&self, key: &str) -> String {
         let (folder, name) = key.split_at(folder_of(key).len());
         format!("{}/{}", self.folder(folder), escape(name))
     }
 
-    /// The folder with all keys that begin with a text, and perhaps others.
+    /// The directory that contains all keys with this prefix, and possibly other keys.
     #[must_use]
     pub fn folder(&self, prefix: &str) -> String {
         let mut path = self.keys();
@@ -81,7 +81,7 @@ impl Layout {
         path
     }
 
-    /// That folder and those above it, from the top.
+    /// The directory of a prefix and its ancestors, from the top down.
     pub(crate) fn folders(&self, prefix: &str) -> Vec<String> {
         let path = self.folder(prefix);
         let top = self.keys().len();
@@ -89,7 +89,8 @@ impl Layout {
         ends.chain([path.len()]).map(|end| path[..end].to_owned()).collect()
     }
 
-    /// The node that is written whenever this key is deleted, and some others.
+    /// A key's mark: the znode that is written whenever the key is deleted. Several keys share a
+    /// mark.
     pub(crate) fn mark(&self, key: &str) -> String {
         let hash = key.bytes().fold(0xcbf2_9ce4_8422_2325, |hash: u64, byte| {
             (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3)
@@ -101,13 +102,14 @@ impl Layout {
         format!("{}/marks/{number}", self.root)
     }
 
-    /// The node that must be written before a folder of keys is created.
+    /// The znode that must be written before a directory of keys is created.
     #[must_use]
     pub fn folder_mark(&self) -> String {
         format!("{}/marks/folders", self.root)
     }
 
-    /// What a node in a folder stands for. `None` if it is none of these.
+    /// Interprets the name of a znode in a directory. `None` if it is neither a key nor a
+    /// directory.
     pub(crate) fn child(folder: &str, name: &str) -> Option<Child> {
         Some(match name.strip_suffix(FOLDER) {
             Some(name) => Child::Folder(format!("{folder}{}/", unescape(name)?)),
@@ -115,78 +117,79 @@ impl Layout {
         })
     }
 
-    /// The folder of all sessions.
+    /// The parent of all session znodes.
     #[must_use]
     pub fn sessions(&self) -> String {
         format!("{}/sessions", self.root)
     }
 
-    /// The node that lives as long as a session.
+    /// The znode that exists for as long as a session does.
     #[must_use]
     pub fn session(&self, id: &str) -> String {
         format!("{}/{}", self.sessions(), escape(id))
     }
 
-    /// The folder of what all sessions hold.
+    /// The parent of the held locks of all sessions.
     #[must_use]
     pub fn all_held(&self) -> String {
         format!("{}/held", self.root)
     }
 
-    /// The folder of what one session holds. It stays when the session ends.
+    /// The parent of one session's held locks. It outlives the session.
     #[must_use]
     pub fn held(&self, id: &str) -> String {
         format!("{}/{}", self.all_held(), escape(id))
     }
 
-    /// The node that says that a session holds a key.
+    /// The znode that records that a session holds a key.
     pub(crate) fn hold(&self, id: &str, key: &str) -> String {
         format!("{}/{}", self.held(id), escape(key))
     }
 
-    /// The session or the key that a node is named after.
+    /// The session id or key that a znode name encodes.
     #[must_use]
     pub fn named(name: &str) -> Option<String> {
         unescape(name)
     }
 
-    /// The folder of all delays.
+    /// The parent of all lock delays.
     #[must_use]
     pub fn delays(&self) -> String {
         format!("{}/delays", self.root)
     }
 
-    /// The node that says for how long nobody may lock a key.
+    /// The znode that holds a key's lock delay.
     pub(crate) fn delay(&self, key: &str) -> String {
         format!("{}/{}", self.delays(), escape(key))
     }
 
-    /// Its last write tells the ensemble's time.
+    /// The znode that is written to read the ensemble's time from its modification time.
     #[must_use]
     pub fn clock(&self) -> String {
         format!("{}/clock", self.root)
     }
 
-    /// Where agents stand in line for the office of janitor.
+    /// The path of the janitor election.
     #[must_use]
     pub fn janitor(&self) -> String {
         format!("{}/janitor", self.root)
     }
 }
 
-/// As many keys as share a mark are in each other's way when one of them is deleted.
+/// The number of marks. Deleting a key conflicts with concurrent writes of all keys that share its
+/// mark.
 const MARKS: u64 = 64;
-/// The longest key.
+/// The maximum length of a key, in bytes.
 pub const KEY_MAX_BYTES: usize = 4096;
-/// The most slashes in a key.
+/// The maximum number of slashes in a key.
 pub const SLASHES_MAX: usize = 64;
 
-/// The start of a key up to its last slash.
+/// The prefix of a key up to and including its last slash.
 pub(crate) fn folder_of(key: &str) -> &str {
     &key[..key.rfind('/').map_or(0, |at| at + 1)]
 }
 
-/// The names of the folders in which keys with this start lie.
+/// The names of the directories on the path to the keys with this prefix.
 fn parts(prefix: &str) -> impl Iterator<Item = &str> {
     folder_of(prefix).split_terminator('/')
 }

@@ -1,4 +1,4 @@
-//! What clients want to do with keys. The words are Consul's.
+//! The operations that clients perform on keys, in Consul's terms.
 
 use bytes::Bytes;
 use std::time::Duration;
@@ -13,66 +13,67 @@ pub enum Operation {
         key: String,
         /// Its new value.
         value: Bytes,
-        /// A number that means something to clients.
+        /// An opaque number for the client's own use.
         flags: u64,
-        /// The index that the key must have: 0 if it must not exist, `None` for any.
+        /// The modify index that the key must have: 0 if it must not exist, `None` for any.
         index: Option<u64>,
     },
-    /// Writes a value if the session gets the lock, or has it.
+    /// Writes a value if the session acquires the lock or already holds it.
     Lock {
         /// The key.
         key: String,
         /// Its new value.
         value: Bytes,
-        /// A number that means something to clients.
+        /// An opaque number for the client's own use.
         flags: u64,
-        /// Who wants to hold it.
+        /// The session that acquires the lock.
         session: String,
     },
-    /// Writes a value, and gives the lock back, if the session has it.
+    /// Writes a value and releases the lock, if the session holds it.
     Unlock {
         /// The key.
         key: String,
         /// Its new value.
         value: Bytes,
-        /// A number that means something to clients.
+        /// An opaque number for the client's own use.
         flags: u64,
-        /// Who holds it.
+        /// The session that holds the lock.
         session: String,
     },
     /// Reads a key.
     Get(String),
-    /// Reads all keys that begin with a text.
+    /// Reads all keys with a prefix.
     List(String),
-    /// Reads only the names of these.
+    /// Reads only the names of the keys with a prefix.
     Names(String),
     /// Deletes a key.
     Delete {
         /// The key.
         key: String,
-        /// The index that it must have, if it exists; `None` for any.
+        /// The modify index that the key must have if it exists, or `None` for any.
         index: Option<u64>,
     },
-    /// Deletes all keys that begin with a text.
+    /// Deletes all keys with a prefix.
     DeleteAll {
-        /// The text.
+        /// The prefix.
         prefix: String,
-        /// Whether to delete only as many as fit in one step. Then the outcome has their names.
+        /// Whether to delete only as many keys as fit in one request. The outcome then lists their
+        /// names.
         is_stepwise: bool,
     },
-    /// Demands that a key has this index.
+    /// Requires that a key has this modify index.
     CheckIndex(String, u64),
-    /// Demands that this session holds a key; empty for nobody.
+    /// Requires that this session holds a key. An empty id requires that the key is unlocked.
     CheckSession(String, String),
-    /// Demands that there is no such key.
+    /// Requires that the key does not exist.
     CheckAbsent(String),
-    /// A session has ended that may have held a key.
+    /// Releases a key that an ended session may have held.
     Free {
         /// The key.
         key: String,
         /// The session.
         session: String,
-        /// For how long nobody may lock the key.
+        /// The lock delay, during which no session may lock the key.
         delay: Duration,
         /// Whether the key is deleted with the session.
         deletes: bool,
@@ -80,7 +81,7 @@ pub enum Operation {
 }
 
 impl Operation {
-    /// Whether it may change something.
+    /// Whether the operation may write.
     pub(crate) fn is_write(&self) -> bool {
         match self {
             Operation::Set { .. }
@@ -98,24 +99,24 @@ impl Operation {
         }
     }
 
-    /// Whether it reads more than one key.
+    /// Whether the operation reads more than one key.
     pub(crate) fn is_about_many(&self) -> bool {
         matches!(self, Operation::List(_) | Operation::Names(_) | Operation::DeleteAll { .. })
     }
 }
 
-/// A key with all that belongs to it.
+/// A key with its value and metadata.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Entry {
-    /// Its name.
+    /// The key's name.
     pub key: String,
-    /// Its value; empty if the operation does not show it.
+    /// The value. Empty if the operation does not return it.
     pub value: Bytes,
-    /// A number that means something to clients.
+    /// An opaque number for the client's own use.
     pub flags: u64,
-    /// How often it was locked by somebody new.
+    /// How many times a new holder has acquired the lock.
     pub locks: u64,
-    /// Who holds it; empty for nobody.
+    /// The session that holds the lock. Empty if the key is unlocked.
     pub session: String,
     /// The index of its creation.
     pub created: u64,
@@ -123,13 +124,13 @@ pub struct Entry {
     pub modified: u64,
 }
 
-/// Why an operation cannot be done. The texts are Consul's, since clients look into them.
+/// Why an operation failed. The messages are Consul's, since clients match on them.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum Failure {
-    /// The key is not in the state that was asked for.
+    /// The key is not in the required state.
     #[error("{0}")]
     Refused(String),
-    /// The operation means nothing.
+    /// The operation is invalid.
     #[error("{0}")]
     Wrong(String),
 }

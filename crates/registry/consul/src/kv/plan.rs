@@ -1,4 +1,4 @@
-//! What operations on keys mean: reads first, then writes that are done together or not at all.
+//! Translates operations on keys into reads, followed by writes that are applied atomically.
 
 use crate::kv::draft::{Draft, State, Stop};
 use crate::kv::layout::Layout;
@@ -6,18 +6,19 @@ use crate::kv::operation::{Entry, Failure, Operation};
 use crate::kv::view::{Read, View};
 use bytes::Bytes;
 
-/// How to do operations, and what comes out.
+/// The writes that execute a list of operations, and their outcome.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Plan {
-    /// To be done together, in this order. If one of them is refused, somebody was quicker: read
-    /// everything anew, and make another plan.
+    /// The writes to apply in one transaction, in this order. A rejected write means a conflict:
+    /// read everything again and make a new plan.
     pub writes: Vec<Write>,
-    /// If there are no writes, these nodes must still be there after all that was read, and as the
-    /// transaction of this number has left them; `None` for any. Otherwise the answer mixes several
-    /// states.
+    /// For a plan without writes: the znodes to validate after all reads. Each must still exist
+    /// with this zxid as its last change, or with any for `None`. Otherwise the result mixes
+    /// several states.
     pub proof: Vec<(String, Option<u64>)>,
-    /// The folders of the writes, each behind the one above it. If a write finds no node, write
-    /// [`Layout::folder_mark`], create those that are missing, and read everything anew.
+    /// The directories that the writes need, each after its parent. If a write fails for a missing
+    /// znode, write [`Layout::folder_mark`], create the missing directories, and read everything
+    /// again.
     pub folders: Vec<String>,
     outcome: Outcome,
 }
@@ -25,34 +26,34 @@ pub struct Plan {
 /// One write.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Write {
-    /// Creates a node.
+    /// Creates a znode.
     Create(String, Bytes),
-    /// Replaces a node's data, if it has this version; `None` for any.
+    /// Replaces a znode's data if it has this version. `None` matches any version.
     Set(String, Bytes, Option<i32>),
-    /// Deletes a node, if it has this version; `None` for any.
+    /// Deletes a znode if it has this version. `None` matches any version.
     Delete(String, Option<i32>),
-    /// Demands that a node has this version; `None` for any.
+    /// Requires that a znode has this version. `None` matches any version.
     Check(String, Option<i32>),
 }
 
-/// What has come out.
+/// The result of a list of operations.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Outcome {
     /// The keys that were read or written.
     pub entries: Vec<Entry>,
-    /// Only names.
+    /// The key names, from operations that return only names.
     pub names: Vec<String>,
-    /// Why operations could not be done, with their places. Then none was.
+    /// The failed operations, each with its position. If there are any, no operation was applied.
     pub failures: Vec<(usize, Failure)>,
-    /// Of what was read: a later change has a higher one.
+    /// The index of the data read. Any later change has a higher index.
     pub index: u64,
 }
 
 impl Layout {
-    /// Plans operations that are done together or not at all.
+    /// Plans operations that are applied atomically.
     ///
     /// # Errors
-    /// What must be read first, in this order.
+    /// The reads that must first be added to the view, in this order.
     pub fn plan(&self, operations: &[Operation], view: &View) -> Result<Plan, Vec<Read>> {
         let has_writes = operations.iter().any(Operation::is_write);
         let mut draft = Draft::new(self, view, has_writes);
@@ -79,7 +80,7 @@ impl Layout {
             let proof = proof.map(|(path, state)| (path, state.map(|state| state.modified)));
             return Ok(Plan { writes: Vec::new(), proof: proof.collect(), folders, outcome });
         }
-        // The checks come first: a later one would see what the writes have done.
+        // The checks go first, because a later check would see the effects of the writes.
         let check = |(path, state): (_, Option<State>)| {
             Write::Check(path, state.map(|state| state.version))
         };
@@ -95,7 +96,7 @@ impl Layout {
 }
 
 impl Plan {
-    /// What has come out, if the writes were done in this transaction.
+    /// The outcome, given the zxid of the transaction that applied the writes.
     #[must_use]
     pub fn done(self, transaction: u64) -> Outcome {
         let mut outcome = self.outcome;
@@ -109,5 +110,5 @@ impl Plan {
     }
 }
 
-/// The index of what the plan itself writes.
+/// The placeholder index of the plan's own writes.
 pub(crate) const NOW: u64 = u64::MAX;

@@ -1,7 +1,8 @@
-//! What the node of a key holds.
+//! The data format of a key's znode.
 //!
-//! A value alone, as any client of ZooKeeper reads and writes it, if there is nothing else to say.
-//! Otherwise a head stands before it, which begins with a zero:
+//! A key without metadata is stored as its plain value, which any ZooKeeper client can read and
+//! write. Otherwise, or if the value starts with a zero byte, a header that starts with a zero byte
+//! precedes the value:
 //!
 //! ```text
 //! 0, 1 byte; flags, 8 bytes; locks, 8 bytes; length of the session's id, 1 byte; the id; the value
@@ -9,14 +10,14 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 
-/// A key's value, and what Consul keeps beside it.
+/// A key's value and its Consul metadata.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Record {
     pub(crate) value: Bytes,
     pub(crate) flags: u64,
-    /// How often the key was locked by somebody new.
+    /// How many times a new holder has acquired the lock.
     pub(crate) locks: u64,
-    /// Who has locked it; empty for nobody.
+    /// The session that holds the lock. Empty if the key is unlocked.
     pub(crate) session: String,
 }
 
@@ -36,7 +37,7 @@ impl Record {
         bytes.freeze()
     }
 
-    /// Whatever does not have a proper head is a value.
+    /// Decodes a znode's data. Data without a valid header is a plain value.
     pub(crate) fn decode(bytes: &Bytes) -> Record {
         Record::with_head(bytes)
             .unwrap_or_else(|| Record { value: bytes.clone(), ..Record::default() })
@@ -56,7 +57,7 @@ impl Record {
     }
 }
 
-/// The longest id of a session that can hold a lock. Agents make shorter ones.
+/// The maximum length of the id of a session that holds a lock. Agents generate shorter ids.
 pub(crate) const SESSION_MAX_BYTES: usize = 255;
 const HEAD: u8 = 0;
 const HEAD_SIZE: usize = 18;

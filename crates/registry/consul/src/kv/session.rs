@@ -1,33 +1,33 @@
-//! What the node of a session holds.
+//! The data format of a session's znode.
 
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
-/// A session, as its client has asked for it. It is kept as JSON, so that people can read it, and an
-/// older agent leaves out what it does not know.
+/// A session as its client requested it. It is stored as JSON, so that operators can read it and
+/// older agents can skip unknown fields.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Session {
-    /// For people.
+    /// A human-readable name.
     pub name: String,
-    /// The host whose agent the session ends with.
+    /// The host whose agent owns the session. The session ends with that agent.
     pub node: String,
-    /// For how long nobody may lock what it held when it has ended, in ms.
+    /// The lock delay in milliseconds: how long the session's keys cannot be locked after it ends.
     pub delay_ms: u64,
     /// Whether the keys that it holds are deleted with it.
     pub deletes: bool,
-    /// How long it lives without being renewed, as the client has written it; empty for ever.
+    /// The TTL as the client wrote it. Empty if the session never expires.
     pub ttl: String,
-    /// The same in ms; 0 for ever.
+    /// The TTL in milliseconds. 0 if the session never expires.
     pub ttl_ms: u64,
-    /// The checks of its host that it ends with.
+    /// The host checks whose failure ends the session.
     pub node_checks: Vec<String>,
-    /// The checks of services that it ends with.
+    /// The service checks whose failure ends the session.
     pub service_checks: Vec<String>,
 }
 
 impl Session {
-    /// When it ends without being renewed. Consul gives it twice the time as well.
+    /// The time after which a session expires without a renewal: twice its TTL, as in Consul.
     #[must_use]
     pub fn patience(&self) -> Option<Duration> {
         (self.ttl_ms > 0).then(|| Duration::from_millis(self.ttl_ms) * 2)

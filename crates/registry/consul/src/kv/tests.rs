@@ -1,4 +1,4 @@
-//! Plans on a small ensemble, alone and with others in between.
+//! Tests of plans on an in-memory ensemble, with and without concurrent writers.
 
 mod meaning;
 mod tree;
@@ -8,7 +8,7 @@ use crate::kv::{Entry, Layout, Node, Operation, Outcome, Plan, View};
 use bytes::Bytes;
 use tree::Tree;
 
-/// Does operations until nobody comes in between. No folder is left without its parents.
+/// Runs operations, retrying until they commit. Every directory is created with its parents.
 fn run(tree: &mut Tree, operations: &[Operation]) -> Outcome {
     loop {
         let plan = plan(tree, operations);
@@ -18,7 +18,7 @@ fn run(tree: &mut Tree, operations: &[Operation]) -> Outcome {
     }
 }
 
-/// Reads until there is a plan.
+/// Performs reads until planning succeeds.
 fn plan(tree: &Tree, operations: &[Operation]) -> Plan {
     let mut view = View::default();
     for _ in 0..20 {

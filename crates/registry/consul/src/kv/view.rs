@@ -1,63 +1,64 @@
-//! What was read of the ensemble.
+//! The data that has been read from the ensemble.
 
 use bytes::Bytes;
 use std::collections::BTreeMap;
 
-/// A node, as it was read.
+/// A znode, as it was read.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Node {
     /// Its data.
     pub data: Bytes,
     /// The version of its data.
     pub version: i32,
-    /// The transaction that has created it.
+    /// The zxid of the transaction that created it.
     pub created: u64,
-    /// The last one that has written its data.
+    /// The zxid of the transaction that last wrote its data.
     pub modified: u64,
     /// The ensemble's time at that write, in ms.
     pub written_ms: i64,
 }
 
-/// Something that must be known first.
+/// A read that planning needs.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Read {
-    /// A node.
+    /// The data and metadata of a znode.
     Node(String),
-    /// The names of a node's children.
+    /// The names of a znode's children.
     Children(String),
     /// The ensemble's time.
     Clock,
 }
 
-/// What is known. Each answer to a [`Read`] goes in, in the order in which the ensemble gave them.
+/// The results of the reads so far. Add the result of each [`Read`] in the order in which the
+/// ensemble returned them.
 #[derive(Clone, Debug, Default)]
 pub struct View {
     nodes: BTreeMap<String, (u64, Option<Node>)>,
     children: BTreeMap<String, (u64, Vec<String>)>,
     clock_ms: Option<i64>,
-    /// Counts the answers.
+    /// Counts the results.
     last: u64,
 }
 
 impl View {
-    /// A node; `None` if there is none.
+    /// Adds a znode, or `None` if it does not exist.
     pub fn add_node(&mut self, path: String, node: Option<Node>) {
         self.last += 1;
         self.nodes.insert(path, (self.last, node));
     }
 
-    /// The names of a node's children. None if there is no such node.
+    /// Adds the names of a znode's children. Pass an empty list if the znode does not exist.
     pub fn add_children(&mut self, path: String, names: Vec<String>) {
         self.last += 1;
         self.children.insert(path, (self.last, names));
     }
 
-    /// The ensemble's time, in ms.
+    /// Adds the ensemble's time, in milliseconds.
     pub fn add_clock(&mut self, ms: i64) {
         self.clock_ms = Some(ms);
     }
 
-    /// A node, and the place of its answer among all answers.
+    /// A znode, and the position of its read among all reads.
     pub(crate) fn node(&self, path: &str) -> Option<(u64, Option<&Node>)> {
         self.nodes.get(path).map(|(at, node)| (*at, node.as_ref()))
     }

@@ -20,7 +20,7 @@ pub(super) fn read(request: &Request<'_>, key: &str, _site: &Site) -> Result<(Ta
 
 fn get(request: &Request<'_>, key: &str) -> Result<(Operation, Form), Answer> {
     if request.has("keys") {
-        // Consul has had the name wrong once, and some clients still do.
+        // Consul once misspelled this parameter, and some clients still do.
         let separator = request.parameter("separator").or(request.parameter("seperator"));
         let separator = separator.unwrap_or_default().to_owned();
         return Ok((Operation::Names(key.to_owned()), Form::Names { start: key.len(), separator }));
@@ -61,7 +61,7 @@ fn named(key: &str) -> Result<String, Answer> {
     if key.is_empty() { Err(bad("Missing key name")) } else { Ok(key.to_owned()) }
 }
 
-/// Refuses parameters that exclude each other.
+/// Rejects a combination of mutually exclusive parameters.
 fn one_of(request: &Request<'_>, names: &[&str]) -> Result<(), Answer> {
     let found: Vec<&str> = names.iter().copied().filter(|name| request.has(name)).collect();
     if found.len() < 2 {
@@ -76,7 +76,7 @@ fn number(request: &Request<'_>, name: &str) -> Result<Option<u64>, Answer> {
 }
 
 impl Stored {
-    /// Answers with what the operations have brought.
+    /// Builds the response from the outcome of the operations.
     #[must_use]
     pub fn outcome(&self, outcome: &Outcome) -> Answer {
         let missing =
@@ -94,7 +94,7 @@ impl Stored {
             },
             Form::Names { start, separator } => {
                 let names = up_to(&outcome.names, *start, separator);
-                // There is always a root, so its list is empty at worst.
+                // The root always exists, so it returns an empty list instead of 404.
                 if names.is_empty() && *start > 0 {
                     return missing();
                 }
@@ -110,7 +110,7 @@ impl Stored {
     }
 }
 
-/// A value as it is. The headers keep browsers from running it.
+/// A response with a raw value. The headers keep browsers from executing it.
 fn alone(body: Bytes) -> Answer {
     let headers = vec![
         ("Content-Type", Cow::Borrowed("text/plain")),
@@ -120,7 +120,8 @@ fn alone(body: Bytes) -> Answer {
     Answer { status: 200, headers, body }
 }
 
-/// Names that go on behind the next separator stand for all that begin so. They are sorted.
+/// Cuts each name after the first separator that follows `start` bytes, and removes duplicates.
+/// `names` must be sorted.
 fn up_to<'n>(names: &'n [String], start: usize, separator: &str) -> Vec<&'n str> {
     let cut = |name: &'n String| {
         let found = if separator.is_empty() { None } else { name[start..].find(separator) };

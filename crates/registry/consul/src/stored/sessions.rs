@@ -48,7 +48,7 @@ fn named(name: &str, what: &str) -> Result<String, Answer> {
     if name.is_empty() { Err(bad(&format!("Missing {what}"))) } else { Ok(name.to_owned()) }
 }
 
-/// What a client sends for a new session; nothing for one with all defaults.
+/// Parses the body of a request to create a session. An empty body selects all defaults.
 fn session(body: &[u8], site: &Site) -> Result<Session, Refusal> {
     if body.len() > SESSION_MAX_BYTES {
         let text = format!("a session has at most {SESSION_MAX_BYTES} bytes");
@@ -57,7 +57,7 @@ fn session(body: &[u8], site: &Site) -> Result<Session, Refusal> {
     let mut fields = if body.is_empty() { Fields::default() } else { Fields::parse(body)? };
     fields.ignore(&["ID", "CreateIndex", "ModifyIndex", "Namespace", "Partition"]);
     let delay = if fields.has("LockDelay") { fields.span("LockDelay")? } else { DELAY };
-    // Some clients send seconds where Consul has nanoseconds.
+    // Some clients send seconds although Consul expects nanoseconds.
     let is_seconds = delay < Duration::from_nanos(1000);
     let delay = if is_seconds { delay * 1_000_000_000 } else { delay }.min(DELAY_MAX);
     let has_checks = fields.has("Checks") || fields.has("NodeChecks");
@@ -77,7 +77,7 @@ fn session(body: &[u8], site: &Site) -> Result<Session, Refusal> {
         node_checks,
         service_checks: service_checks(&mut fields)?,
     };
-    // Consul takes further fields here, and here alone.
+    // Unknown fields are not rejected: this is the only request in which Consul accepts them.
     if !node.is_empty() && node != site.name {
         let text = "Missing node registration: a session lives with the agent that creates it";
         return Err(Refusal::new(500, format!("{text}, which is {:?}", site.name)));
@@ -102,7 +102,8 @@ fn deletes(behavior: &str) -> Result<bool, Refusal> {
     }
 }
 
-/// In ms; 0 for a session that need not be renewed. Clients look into the texts.
+/// Parses a TTL into milliseconds, with 0 for a session that needs no renewal. Clients match on the
+/// error messages.
 fn time_to_live(ttl: &str) -> Result<u64, Refusal> {
     if ttl.is_empty() {
         return Ok(0);
@@ -120,20 +121,20 @@ fn time_to_live(ttl: &str) -> Result<u64, Refusal> {
 }
 
 impl Stored {
-    /// Answers with the id of a new session.
+    /// The response with the id of a new session.
     #[must_use]
     pub fn created(&self, id: &str) -> Answer {
         self.json(200, &Created { id })
     }
 
-    /// Answers that a session is over, now or since long ago.
+    /// The response that a session has ended, whether by this request or earlier.
     #[must_use]
     pub fn ended(&self) -> Answer {
         self.json(200, &true)
     }
 
-    /// Answers with sessions: their ids, themselves, and the indexes of their creation. The index of
-    /// all is that of the last beginning or end of one.
+    /// The response with a list of sessions, each with its id and creation index. `index` is the
+    /// index at which a session was last created or ended.
     #[must_use]
     pub fn sessions(&self, index: u64, sessions: &[(String, Session, u64)]) -> Answer {
         if let (Task::RenewSession(id), []) = (&self.task, sessions) {
@@ -144,14 +145,14 @@ impl Stored {
     }
 }
 
-/// What a client may say of a session.
+/// The maximum size of a request to create a session.
 const SESSION_MAX_BYTES: usize = 16 << 10;
-/// Stands for the health of a host itself. Consul's name.
+/// Consul's name for the check that represents the liveness of a host.
 const OWN_CHECK: &str = "serfHealth";
-/// For how long nobody may lock what a session held. Consul's default.
+/// The default lock delay, as in Consul.
 const DELAY: Duration = Duration::from_secs(15);
-/// Consul's limit.
+/// The maximum lock delay, as in Consul.
 const DELAY_MAX: Duration = Duration::from_secs(60);
-/// Consul's limits.
+/// The minimum and maximum TTL, as in Consul.
 const TTL_MIN_NS: i64 = 10_000_000_000;
 const TTL_MAX_NS: i64 = 86_400_000_000_000;

@@ -12,7 +12,7 @@ pub(super) struct KeyShape<'a> {
     lock_index: u64,
     key: &'a str,
     flags: u64,
-    /// In base64; null if it is empty.
+    /// The value in base64, or null if it is empty.
     value: Option<String>,
     #[serde(skip_serializing_if = "str::is_empty")]
     session: &'a str,
@@ -42,7 +42,7 @@ pub(super) struct SessionShape<'a> {
     id: &'a str,
     name: &'a str,
     node: &'a str,
-    /// In ns.
+    /// The lock delay, in nanoseconds.
     lock_delay: u64,
     behavior: &'static str,
     #[serde(rename = "TTL")]

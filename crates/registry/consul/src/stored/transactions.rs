@@ -13,7 +13,7 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use serde::Serialize;
 
-/// What came out. One of both is null.
+/// The response body of a transaction. One of the two fields is null.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "PascalCase")]
 struct Report<'a> {
@@ -64,7 +64,7 @@ fn operations(body: &[u8]) -> Result<Vec<Operation>, Answer> {
     list.into_iter().enumerate().map(read).collect()
 }
 
-/// Says of an operation what clients otherwise hear when it has failed.
+/// Reports an invalid operation in the same format as an operation that failed.
 fn impossible(op_index: usize, what: String) -> Answer {
     let report = Report { results: None, errors: Some(vec![Failed { op_index, what }]) };
     Answer::json(CONFLICT, json(&report, false))
@@ -110,7 +110,7 @@ fn operation(verb: &str, key: String, mut rest: Fields) -> Result<Operation, Ref
 }
 
 impl Stored {
-    /// Answers a transaction.
+    /// Builds the response to a transaction.
     pub(super) fn transaction(&self, outcome: &Outcome) -> Answer {
         let failed = |(place, failure): &(usize, crate::kv::Failure)| Failed {
             op_index: *place,
@@ -127,7 +127,7 @@ impl Stored {
     }
 }
 
-/// The status of a transaction that has not been done.
+/// The HTTP status of a transaction that was not applied.
 const CONFLICT: u16 = 409;
-/// Operations of one transaction. Consul's limit.
+/// The maximum number of operations in a transaction, as in Consul.
 const OPERATIONS_MAX: usize = 64;

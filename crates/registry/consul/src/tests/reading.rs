@@ -1,4 +1,4 @@
-//! What clients read: the JSON of each endpoint, and which errors there are.
+//! Tests of the read endpoints: their JSON and their errors.
 
 use super::{Agent, check, header, text};
 use crate::absent::ABSENT;
@@ -640,7 +640,7 @@ fn health_of_own_instances() {
     );
 }
 
-/// Most of a service's hosts seem to fail at once: that is rather this agent's fault.
+/// If most hosts of a service appear to fail at once, the fault is more likely with this agent.
 #[test]
 fn guarded_instances_are_offered_as_passing() {
     let mut agent = Agent::new();
@@ -661,7 +661,7 @@ fn guarded_instances_are_offered_as_passing() {
     assert_eq!(all[0]["Checks"][0]["Status"], "passing");
     let output = "critical, but offered all the same: Agent not live or unreachable";
     assert_eq!(all[0]["Checks"][0]["Output"], output);
-    // What was heard stands where checks are asked for.
+    // The endpoints for checks still show the reported status.
     let critical = text(&agent.get("/v1/health/state/critical"));
     assert_eq!(critical.matches("\"Status\":\"critical\"").count(), 3);
 }
@@ -691,7 +691,7 @@ fn equal_questions_share_one_body() {
     assert_ne!(agent.get("/v1/health/service/web?passing").body, first);
 }
 
-/// Clients of Consul may have a data centre for all that they ask.
+/// Consul clients may be configured to send a datacenter with every request.
 #[test]
 fn what_is_about_this_agent_is_in_no_other_data_centre() {
     let mut agent = Agent::with_services();
@@ -732,7 +732,7 @@ fn a_header_says_how_an_instance_is() {
     }
 }
 
-/// Other agents are told of a new output alone a few minutes later.
+/// If only the output of a check changes, other agents receive it a few minutes later.
 #[test]
 fn an_agent_shows_the_last_output_of_its_own_checks() {
     let mut agent = Agent::with_services();

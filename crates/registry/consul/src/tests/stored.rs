@@ -1,4 +1,4 @@
-//! Requests about keys, sessions and locks: what they ask of the ensemble, and how it is answered.
+//! Tests of requests for keys, sessions and locks: the tasks that they become, and their responses.
 
 use super::{Agent, header, text};
 use crate::kv::{Entry, Failure, Operation, Outcome, Session};
@@ -56,7 +56,7 @@ fn a_request_becomes_an_operation() {
     }
 }
 
-/// Clients read these as the failures of operations.
+/// Clients parse these bodies as failed operations.
 const SIT: &str = r#"{"Results":null,"Errors":[{"OpIndex":0,"What":"unknown KV verb \"sit\""}]}"#;
 const SET: &str = r#"{"Results":null,"Errors":[{"OpIndex":1,"What":"Must provide key"}]}"#;
 

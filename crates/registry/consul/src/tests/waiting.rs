@@ -1,4 +1,4 @@
-//! Clients that wait for a change.
+//! Tests of blocking queries.
 
 use super::{Agent, header};
 use crate::{Reply, Request};
@@ -22,7 +22,7 @@ fn a_client_that_has_the_last_answer_waits_for_a_change() {
     let (least, most) = (Duration::from_secs(10), Duration::from_millis(10_625));
     assert!((agent.now + least..=agent.now + most).contains(&until));
 
-    // Another change of the topic that does not change this answer: it goes on until then.
+    // A wake-up that does not change this result: the query keeps waiting, with the same deadline.
     request.until = Some(until);
     agent.now += Duration::from_secs(3);
     let again = agent.reply(&request);

@@ -1,4 +1,4 @@
-//! What providers send: what becomes of it, and what is refused.
+//! Tests of the write endpoints: their effects, and the requests that they reject.
 
 use super::{Agent, check, text};
 use crate::Act;
@@ -462,7 +462,7 @@ fn other_hosts() {
     assert!(agent.acts.is_empty(), "nobody runs the checks of other hosts");
 }
 
-/// What Go's client makes of a registration in which only some fields are set.
+/// The body that the Go client sends for a registration in which only some fields are set.
 #[test]
 fn a_host_as_go_sends_it() {
     let body = r#"{"ID":"","Node":"h","Address":"10.2.0.2","TaggedAddresses":null,"NodeMeta":null,

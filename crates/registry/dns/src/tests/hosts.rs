@@ -1,4 +1,4 @@
-//! Look-ups of hosts and addresses, and of the domain itself.
+//! Tests of lookups of hosts, addresses and the domain itself.
 
 use super::world::World;
 use crate::{NameServer, Settings};

@@ -1,4 +1,4 @@
-//! Messages that are wrong, those that are no queries, and what EDNS adds.
+//! Tests of malformed messages, messages that are not queries, and EDNS.
 
 use super::text::text;
 use super::world::{World, query, query_of, with_edns};
@@ -10,13 +10,13 @@ fn web() -> World {
     World::new().node("a", "10.0.0.1").instance("a", "web", 80)
 }
 
-/// The status with the flags.
+/// Sends a message, and returns the response code and flags of the response.
 fn status(message: &[u8]) -> String {
     let reply = web().send(Transport::Udp, message);
     reply.map_or("nothing".into(), |reply| text(&reply).lines().next().unwrap().to_owned())
 }
 
-/// A query whose bytes are changed.
+/// A valid query, with `change` applied to its bytes.
 fn changed(change: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
     let mut message = query("web.service.consul A");
     change(&mut message);
@@ -85,7 +85,8 @@ fn edns_is_answered_by_edns() {
     assert!(newer.starts_with("BADVERS qr rd\n"), "{newer}");
 }
 
-/// Real queries with a few bytes changed get a well-formed answer of a permitted size, or none.
+/// Valid queries with a few mutated bytes get either no response or a well-formed response within
+/// the size limit.
 #[test]
 fn no_bytes_make_it_panic() {
     let names = ["web.service.consul SRV", "a.node.consul ANY", "1.0.0.10.in-addr.arpa PTR"];

@@ -1,4 +1,4 @@
-//! Look-ups of services.
+//! Tests of service lookups.
 
 use super::world::{World, query_of};
 use crate::{Settings, Transport};
@@ -6,7 +6,7 @@ use expect_test::expect;
 use registry::model::{Endpoint, Service, Status, Weights};
 use std::time::Duration;
 
-/// Two hosts with an instance of `web` each; one has another address than its host.
+/// Two hosts with one instance of `web` each. One instance has a different address from its host.
 fn web() -> World {
     let own = Service {
         name: "web".into(),
@@ -320,7 +320,8 @@ fn instances_come_in_another_order_each_time() {
     let mut firsts = [0; 5];
     for _ in 0..400 {
         let reply = world.send(Transport::Tcp, &super::world::query("web.service.consul SRV"));
-        // Behind the question and the first record's head, priority and weight.
+        // The low byte of the port, after the question and the first record's header, priority and
+        // weight.
         firsts[usize::from(reply.unwrap()[12 + 24 + 12 + 5])] += 1;
     }
     assert!(firsts[0] == 0 && firsts[1..].iter().all(|count| (60..140).contains(count)));

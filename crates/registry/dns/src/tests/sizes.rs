@@ -1,10 +1,10 @@
-//! How large answers may be.
+//! Tests of the size limits of responses.
 
 use super::text::text;
 use super::world::{World, query, with_edns};
 use crate::{Settings, Transport};
 
-/// Instances of `web` with a port each, on as many hosts.
+/// `count` instances of `web`, each with its own port and host.
 fn web(settings: Settings, count: u16) -> World {
     (1..=count).fold(World::with(settings), |world, port| {
         let node = format!("host-{port}");
@@ -13,8 +13,8 @@ fn web(settings: Settings, count: u16) -> World {
     })
 }
 
-/// Whether the answer is marked as truncated, its size, and how many records it has: those that were
-/// asked for and additional ones.
+/// Returns whether the response is marked as truncated, its size, and its numbers of answer and
+/// additional records.
 fn measure(world: &mut World, transport: Transport, message: &[u8]) -> (bool, usize, [usize; 2]) {
     let reply = world.send(transport, message).unwrap();
     let text = text(&reply);

@@ -1,10 +1,10 @@
-//! Reads answers strictly, and prints them like `dig`. It shares no code with what writes them.
+//! Parses responses strictly and prints them like `dig`. It shares no code with the encoder.
 
 use std::fmt::Write;
 use std::net::{Ipv4Addr, Ipv6Addr};
 
-/// The message as text: the status with flags, the question, and the records of each section in
-/// alphabetical order.
+/// Formats a message: the response code with the flags, the question, and the records of each
+/// section in alphabetical order.
 pub(super) fn text(message: &[u8]) -> String {
     let mut reader = Reader { message, at: 12 };
     let (flags, mut high) = (u16::from_be_bytes([message[2], message[3]]), 0);

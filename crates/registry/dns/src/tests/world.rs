@@ -1,4 +1,4 @@
-//! An agent with hosts and services, and a client that asks it.
+//! The test fixture: an agent with hosts and services, and a client that queries it.
 
 use super::text::text;
 use crate::{NameServer, Settings, Transport};
@@ -32,7 +32,7 @@ impl World {
         self.set(Key::Node(name.into()), Value::Node(node))
     }
 
-    /// Registers an instance, with its port as its id.
+    /// Registers an instance with the id `NAME-PORT`.
     pub(super) fn instance(self, node: &str, name: &str, port: u16) -> World {
         self.instance_with(node, Service { name: name.into(), port, ..Service::default() })
     }
@@ -42,7 +42,7 @@ impl World {
         self.set(Key::Service(node.into(), id), Value::Service(service))
     }
 
-    /// Says how an instance is.
+    /// Sets the status of an instance's check.
     pub(super) fn is(self, node: &str, id: &str, status: Status) -> World {
         let check = Check { service: Some(id.into()), status, ..Check::default() };
         self.set(Key::Check(node.into(), format!("check-{id}")), Value::Check(check))
@@ -53,7 +53,7 @@ impl World {
         self
     }
 
-    /// Asks over UDP, without EDNS, for something like `web.service.consul A`.
+    /// Sends a query such as `web.service.consul A` over UDP, without EDNS.
     pub(super) fn ask(&mut self, question: &str) -> String {
         self.send(Transport::Udp, &query(question)).map_or("nothing".into(), |reply| text(&reply))
     }
@@ -67,7 +67,7 @@ impl World {
     }
 }
 
-/// A query that desires recursion, as those of most clients do.
+/// Builds a query with the RD (recursion desired) bit set, as most clients do.
 pub(super) fn query(question: &str) -> Vec<u8> {
     let (name, kind) = question.rsplit_once(' ').unwrap();
     let labels: Vec<&[u8]> = name.split('.').filter(|l| !l.is_empty()).map(str::as_bytes).collect();
@@ -85,7 +85,7 @@ pub(super) fn query_of(labels: &[&[u8]], kind: u16) -> Vec<u8> {
     message
 }
 
-/// The same query from a client that takes so many bytes.
+/// Adds an OPT record that advertises this UDP payload size.
 pub(super) fn with_edns(mut message: Vec<u8>, bytes_max: u16) -> Vec<u8> {
     message[11] += 1;
     message.extend([0, 0, 41]);
@@ -94,7 +94,7 @@ pub(super) fn with_edns(mut message: Vec<u8>, bytes_max: u16) -> Vec<u8> {
     message
 }
 
-/// When an agent that is alone takes what it knows for all that there is.
+/// The time by which an agent without peers considers its view complete.
 const STARTED: Time = Time::from_millis(10_000);
 
 pub(super) const KINDS: &[(&str, u16)] = &[

@@ -1,4 +1,4 @@
-//! Fleets with programs on both sides.
+//! Tests of plans for fleets with programs on both sides.
 
 use super::{ORIGIN, Plan, Write, plan};
 use crate::bridge::Target;
@@ -38,7 +38,7 @@ fn target(text: &str) -> Target {
     text.parse().expect("it is good")
 }
 
-/// The plan for these nodes, and those that there are when it is done.
+/// Returns the plan for these znodes, and the znodes that exist after it is applied.
 fn run(
     to: &str,
     nodes: &[(String, String)],
@@ -84,7 +84,7 @@ fn both_sides_get_what_they_lack_and_nothing_comes_back() {
     assert_eq!(path, "/s/mail/quorate~web~1");
     assert!(data.contains(r#""address":"10.0.0.3","port":80"#), "{data}");
 
-    // The registry has the import now, and the ensemble what was written.
+    // The registry now has the import, and the ensemble has the bridge's znode.
     let bridged = instance("curator:/s", "shop", &[(ORIGIN, to)]);
     let (second, again) = run(to, &after, &[(&own, true), (&bridged, true)]);
     assert_eq!((second.imports, second.writes, again), (first.imports, Vec::new(), after.clone()));
@@ -118,7 +118,8 @@ fn providers_of_dubbo_come_with_their_parameters_and_others_stay() {
     assert_eq!(paths, [&folders[..], &[&*node]].concat());
     let (again, _) = run("dubbo:/dubbo", &after, &[(&shop, true)]);
     assert_eq!(again, Plan::default());
-    // A program of its own that has registered there with the same URL, but for the mark.
+    // A program that registered itself in the ensemble, with the same URL minus the bridge's
+    // marker.
     let own = node.replace("%26quorate.bridged%3Dtrue", "");
     let (moved, _) = run("dubbo:/dubbo", &[folder[0].clone(), (own, String::new())], &[]);
     assert_eq!(moved.imports[0].service.meta["dubbo-group"], "g");

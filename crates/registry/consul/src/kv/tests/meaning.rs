@@ -1,4 +1,4 @@
-//! What operations do, one after the other.
+//! Tests of the semantics of operations, run sequentially.
 
 use super::{Tree, keys, lock, run, set, unlock};
 use crate::kv::{Failure, Operation, Outcome};

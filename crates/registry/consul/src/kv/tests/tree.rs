@@ -1,10 +1,10 @@
-//! The nodes of an ensemble, in memory.
+//! An in-memory model of an ensemble's znodes.
 
 use super::{layout, node};
 use crate::kv::{Layout, Node, Outcome, Plan, Read, View, Write};
 use std::collections::BTreeMap;
 
-/// Nodes by their paths.
+/// The znodes, by path.
 #[derive(Clone, Debug)]
 pub(super) struct Tree {
     pub(super) layout: Layout,
@@ -14,7 +14,7 @@ pub(super) struct Tree {
 }
 
 impl Tree {
-    /// With these sessions.
+    /// A tree in which these sessions exist.
     pub(super) fn new(sessions: &[&str]) -> Tree {
         let layout = layout();
         let mut tree =
@@ -24,7 +24,7 @@ impl Tree {
         tree
     }
 
-    /// Answers as an ensemble does.
+    /// Serves a read as an ensemble would.
     pub(super) fn answer(&self, read: Read, view: &mut View) {
         match read {
             Read::Node(path) => {
@@ -41,7 +41,7 @@ impl Tree {
         }
     }
 
-    /// Does a plan, if nobody was quicker.
+    /// Commits a plan. `None` after a conflict.
     pub(super) fn commit(&mut self, plan: Plan) -> Option<Outcome> {
         let fits = |(path, modified): &(String, Option<u64>)| {
             let node = self.nodes.get(path);

@@ -1,4 +1,4 @@
-//! Several agents that take turns at every read and write.
+//! Tests of several agents whose reads and writes interleave.
 
 use super::{Tree, lock, plan, run, set, unlock};
 use crate::kv::{Operation, Read, View};
@@ -6,15 +6,15 @@ use base::Rng;
 use proptest::prelude::*;
 use std::time::Duration;
 
-/// Somebody in the middle of something.
+/// An agent with operations in progress.
 struct Agent {
     operations: Vec<Operation>,
     view: View,
-    /// What it has asked for, and is not answered yet.
+    /// The reads that are in flight.
     open: Vec<Read>,
 }
 
-/// A few operations on a few keys, so that agents get in each other's way.
+/// Generates a few operations on a few keys, so that agents conflict.
 fn operations(rng: &mut Rng) -> Vec<Operation> {
     let count = 1 + rng.next_u64() % 3;
     let one = |_| {
@@ -58,7 +58,7 @@ proptest! {
             match tree.layout.plan(&agent.operations, &agent.view) {
                 Err(reads) => agent.open = reads,
                 Ok(found) => {
-                    // What somebody finds and does who has the ensemble for himself.
+                    // The reference: the same operations, run now without any concurrent agent.
                     let mut alone = tree.clone();
                     let same = plan(&tree, &agent.operations);
                     let is_single = found.writes.is_empty() && found.proof.is_empty();
@@ -66,7 +66,7 @@ proptest! {
                     let Some(mut outcome) = tree.commit(found) else { continue };
                     if !is_single {
                         let expected = alone.commit(same).expect("nobody is quicker");
-                        // A lower index only makes a client ask once more.
+                        // A lower index only makes a client repeat its query.
                         prop_assert!(outcome.index <= expected.index);
                         outcome.index = expected.index;
                         prop_assert_eq!(&outcome, &expected, "{:?}", agent.operations);
