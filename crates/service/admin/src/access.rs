@@ -1,7 +1,7 @@
-//! The header `Authorization` of commands that give away or change the whole tree.
+//! The `Authorization` header of privileged commands, which can expose or replace the whole tree.
 //!
-//! Its form is that of ZooKeeper and no scheme of HTTP: `digest user:password`, or `ip` or `x509`
-//! alone.
+//! The header has ZooKeeper's format, not an HTTP authentication scheme: `digest user:password`, or
+//! just `ip` or `x509`.
 
 use crate::answer::Answer;
 use crate::subject::Subject;
@@ -9,7 +9,7 @@ use axum::http::{HeaderMap, StatusCode, header};
 use server::{Refusal, Remote};
 use web::Peer;
 
-/// Who asks, and what he shows to prove it.
+/// The client that sent a request, and its credentials.
 pub(crate) struct Asker {
     peer: Peer,
     /// The header's text, which may hold a password.
@@ -23,7 +23,7 @@ impl Asker {
         Some(Asker { peer, header: String::from_utf8_lossy(header.as_bytes()).into_owned() })
     }
 
-    /// `None` if the header has another form.
+    /// Parses the header. `None` if it is malformed.
     pub(crate) fn remote(&self) -> Option<Remote<'_>> {
         let mut parts = self.header.split(' ');
         let (scheme, credentials) = (parts.next().unwrap_or_default(), parts.next());
@@ -33,7 +33,7 @@ impl Asker {
     }
 }
 
-/// Checks that the client may do everything with `/`. Returns the answer if not.
+/// Checks that the client has all permissions on `/`. Returns the error response if it does not.
 pub(crate) fn check(subject: &Subject, asker: Option<&Asker>, command: &str) -> Result<(), Answer> {
     let refused = |status, reason| Err(Answer::error(command, status, reason));
     let Some(asker) = asker else {

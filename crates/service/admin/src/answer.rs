@@ -1,11 +1,11 @@
-//! The answer of a command.
+//! The response to a command.
 
 use crate::commands::complete;
 use crate::json::Object;
 use axum::http::{HeaderName, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 
-/// JSON with a status, and headers of the command's own.
+/// A JSON body, an HTTP status, and command-specific headers.
 #[derive(Debug)]
 pub(crate) struct Answer {
     status: StatusCode,
@@ -14,12 +14,12 @@ pub(crate) struct Answer {
 }
 
 impl Answer {
-    /// What a command shows.
+    /// A successful response with the command's output.
     pub(crate) fn new(command: &str, body: Object) -> Answer {
         Answer { status: StatusCode::OK, headers: Vec::new(), body: complete(body, command, None) }
     }
 
-    /// That a command was not carried out, and why.
+    /// An error response with the reason why the command was not executed.
     pub(crate) fn error(command: &str, status: StatusCode, reason: &str) -> Answer {
         let body = complete(Object::default(), command, Some(reason));
         Answer { status, headers: Vec::new(), body }

@@ -1,4 +1,4 @@
-//! The commands of the admin server: names, aliases, and what each needs.
+//! The commands of the admin server: names, aliases and preconditions.
 //!
 //! Source: the commands of ZooKeeper 3.9.5, and `shed_connections` of 3.10.
 
@@ -13,7 +13,7 @@ use crate::subject::Subject;
 use ::server::Facts;
 use four_letter_words::Source;
 
-/// A command.
+/// An admin command.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Command {
     /// The primary name, then the aliases.
@@ -21,27 +21,27 @@ pub(crate) struct Command {
     pub(crate) work: Work,
 }
 
-/// What a command does, and what it needs for that.
+/// The action of a command, and its precondition.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Work {
-    /// Shows something, also while no clients are served.
+    /// Runs even while the server is not serving clients.
     Always(fn(&mut Asked<'_>) -> Object),
-    /// Shows or resets something of a server that serves clients.
+    /// Reports or resets state. Requires that the server is serving clients.
     Serving(fn(&mut Facts) -> Object),
-    /// Sends a snapshot, to those who may do everything.
+    /// Sends a snapshot. Requires all permissions on `/`.
     Snapshot,
-    /// Takes a snapshot in place of the tree, from those who may do everything.
+    /// Restores the tree from a snapshot. Requires all permissions on `/`.
     Restore,
-    /// Closes connections, for those who may do everything.
+    /// Closes connections. Requires all permissions on `/`.
     Shed,
 }
 
-/// What commands have that also answer while no clients are served.
+/// The input of commands that also run while the server is not serving clients.
 pub(crate) struct Asked<'a> {
     pub(crate) subject: &'a Subject,
-    /// `None` before the server has recovered its data, and after its end.
+    /// `None` before the server has recovered its data, and after it has stopped.
     pub(crate) facts: Option<Facts>,
-    /// The parameters of the address.
+    /// The query parameters of the URL.
     pub(crate) parameters: &'a [(String, String)],
 }
 
@@ -93,22 +93,22 @@ impl Command {
         ALL.iter().find(|command| command.names.contains(&name))
     }
 
-    /// The name that answers show.
+    /// The primary name, which responses show.
     pub(crate) fn name(&self) -> &'static str {
         self.names[0]
     }
 
-    /// Whether it answers POST and not GET.
+    /// Whether the command requires POST instead of GET.
     pub(crate) fn is_post(&self) -> bool {
         matches!(self.work, Restore | Shed)
     }
 
-    /// Whether it needs a server that serves clients.
+    /// Whether the command requires that the server is serving clients.
     pub(crate) fn needs_serving(&self) -> bool {
         !matches!(self.work, Always(_))
     }
 
-    /// Whether only those may use it who may do everything with `/`.
+    /// Whether the command requires all permissions on `/`.
     pub(crate) fn needs_authorization(&self) -> bool {
         matches!(self.work, Snapshot | Restore | Shed)
     }
@@ -119,7 +119,7 @@ pub(crate) fn serves(facts: Option<&Facts>) -> bool {
     facts.is_some_and(|facts| facts.mode().is_some())
 }
 
-/// An answer as it is sent: with the command's name, and an error or null.
+/// Completes a response with the `command` and `error` fields. `error` is null on success.
 pub(crate) fn complete(mut answer: Object, command: &str, error: Option<&str>) -> Object {
     answer.set("command", command);
     if !answer.has("error") {

@@ -1,14 +1,14 @@
-//! Health for orchestrators: whether the process works, has started, and serves clients.
+//! Liveness, startup and readiness probes for orchestrators.
 //!
-//! `/livez` fails only when a restart would help. A long replay at a start, or an ensemble without
-//! a quorum, is no reason for one: restarts would make both worse.
+//! `/livez` fails only when a restart would help. It does not fail during a long log replay at
+//! startup, or while the ensemble has no quorum, because restarts would make both worse.
 
 use crate::subject::Subject;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use server::Health;
 
-/// Whether the process works. It need not serve anybody.
+/// Liveness: whether the process works, even if it is not serving clients.
 pub(crate) fn live(subject: &Subject) -> Response {
     match subject.handle().map(server::Handle::health) {
         None => line(StatusCode::OK, "the server recovers its data"),
@@ -17,7 +17,7 @@ pub(crate) fn live(subject: &Subject) -> Response {
     }
 }
 
-/// Whether the server has recovered its data and listens.
+/// Startup: whether the server has recovered its data and is listening.
 pub(crate) fn started(subject: &Subject) -> Response {
     match subject.handle() {
         None => line(StatusCode::SERVICE_UNAVAILABLE, "the server recovers its data"),
@@ -25,7 +25,7 @@ pub(crate) fn started(subject: &Subject) -> Response {
     }
 }
 
-/// Whether clients are served: in a quorum, alone, or with reads only.
+/// Readiness: whether the server is serving clients, in a quorum, standalone or read-only.
 pub(crate) fn ready(subject: &Subject) -> Response {
     match subject.handle().map(server::Handle::health) {
         None => line(StatusCode::SERVICE_UNAVAILABLE, "the server recovers its data"),

@@ -1,11 +1,11 @@
-//! JSON whose objects keep their order, laid out as Jackson does for ZooKeeper's admin server.
+//! JSON with ordered keys, formatted as Jackson formats it for ZooKeeper's admin server.
 //!
-//! Scripts cut these answers with grep and sed, so the layout counts: `"key" : value`, one line for
-//! each key, and arrays in one line. serde_json escapes the strings.
+//! Scripts parse these responses with grep and sed, so the layout matters: `"key" : value`, one key
+//! per line, and arrays on one line. serde_json escapes the strings.
 
 use std::fmt;
 
-/// A value.
+/// A JSON value.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Json {
     Null,
@@ -17,12 +17,12 @@ pub(crate) enum Json {
     Object(Object),
 }
 
-/// Keys and values in the order in which they are shown.
+/// A JSON object: keys and values in output order.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Object(Vec<(String, Json)>);
 
 impl Object {
-    /// Adds a key. One that is there gets the new value, and keeps its place.
+    /// Sets a key. An existing key gets the new value and keeps its position.
     pub(crate) fn set(&mut self, key: impl Into<String>, value: impl Into<Json>) {
         let (key, value) = (key.into(), value.into());
         match self.0.iter_mut().find(|(other, _)| *other == key) {
@@ -31,7 +31,7 @@ impl Object {
         }
     }
 
-    /// The same with one more key, which must be new.
+    /// Appends a key, which must not exist yet.
     pub(crate) fn with(mut self, key: impl Into<String>, value: impl Into<Json>) -> Object {
         self.0.push((key.into(), value.into()));
         self
@@ -56,7 +56,7 @@ impl Object {
 }
 
 impl<K: Into<String>, V: Into<Json>> FromIterator<(K, V)> for Object {
-    /// For keys that differ from each other.
+    /// The keys must be distinct.
     fn from_iter<I: IntoIterator<Item = (K, V)>>(entries: I) -> Object {
         Object(entries.into_iter().map(|(key, value)| (key.into(), value.into())).collect())
     }

@@ -1,11 +1,13 @@
-//! Answers by HTTP what a running server knows: admin commands, health and metrics.
+//! The HTTP endpoints of a server: admin commands, health probes and metrics.
 //!
-//! [`Site::open`] opens the ports of a configuration. That comes before the server's start, since a
-//! recovery may take long and orchestrators ask meanwhile; [`Site::started`] then says which server
-//! is meant.
+//! [`Site::open`] opens the configured ports. Call it before the server starts, because recovery
+//! can take a long time and orchestrators probe in the meantime. [`Site::started`] then attaches
+//! the running server.
 //!
-//! Guarantee: no request holds a lock of the server while it makes text, waits for a client or for
-//! the disk.
+//! # Invariants
+//!
+//! - A request never holds a server lock while it formats text, or waits for a client or for the
+//!   disk.
 
 mod access;
 mod answer;

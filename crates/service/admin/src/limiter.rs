@@ -1,9 +1,9 @@
-//! Limits how often something is done.
+//! A rate limiter.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-/// Allows one thing in each interval.
+/// Allows one operation per interval.
 #[derive(Debug)]
 pub(crate) struct Limiter {
     interval: Duration,
@@ -15,7 +15,7 @@ impl Limiter {
         Limiter { interval, last: Mutex::new(None) }
     }
 
-    /// Whether it may be done now. If so, the next interval begins.
+    /// Whether an operation is allowed now. If so, the next interval starts.
     pub(crate) fn allows(&self) -> bool {
         let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
         let allowed = last.is_none_or(|last| last.elapsed() >= self.interval);

@@ -1,4 +1,4 @@
-//! The port for Prometheus.
+//! The Prometheus metrics port.
 
 mod process;
 
@@ -26,7 +26,7 @@ pub(crate) fn routes(subject: Arc<Subject>, config: &MetricsPort) -> Router {
     Router::new().route("/metrics", get(page)).layer(axum::middleware::map_request(refuse_trace))
 }
 
-/// Before the server has recovered its data there are only figures of the process.
+/// Renders `/metrics`. The server's own metrics are omitted until it has recovered its data.
 fn page(subject: &Subject, window: &Mutex<Window>, process: bool) -> Response {
     let mut text = match subject.facts().map(|facts| facts.measured()) {
         Some(measured) => {
@@ -49,9 +49,9 @@ fn page(subject: &Subject, window: &Mutex<Window>, process: bool) -> Response {
     (StatusCode::OK, [(header::CONTENT_TYPE, CONTENT_TYPE)], text).into_response()
 }
 
-/// Copies of the metrics from which quantiles are counted. The older one is dropped when the newer
-/// one has become old enough, so the quantiles tell of one to two intervals, if somebody asks at
-/// least once in each.
+/// Earlier copies of the metrics, which are the baseline for quantiles. The older copy is dropped
+/// when the newer one is an interval old. Quantiles therefore cover one to two intervals, provided
+/// that the port is scraped at least once per interval.
 #[derive(Debug)]
 struct Window {
     interval: Duration,

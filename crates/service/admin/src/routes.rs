@@ -1,4 +1,4 @@
-//! The paths of the admin server, and the way of a command from its request to its answer.
+//! The routes of the admin server, and the dispatch of commands.
 
 use crate::access::{self, Asker};
 use crate::answer::Answer;
@@ -18,7 +18,7 @@ use four_letter_words::NOT_SERVING;
 use std::sync::Arc;
 use web::{Peer, blocking, collect};
 
-/// What all requests to the admin server share.
+/// State shared by all requests to the admin server.
 pub(crate) struct Site {
     pub(crate) subject: Arc<Subject>,
     pub(crate) config: Admin,
@@ -47,7 +47,7 @@ pub(crate) fn admin(subject: Arc<Subject>, config: Admin) -> Router {
         .layer(axum::middleware::map_request(refuse_trace))
 }
 
-/// Refuses TRACE, which would show the headers of a request to a script that may not read them.
+/// Rejects TRACE, which would echo request headers to a script that is not allowed to read them.
 pub(crate) async fn refuse_trace(request: Request) -> Result<Request, StatusCode> {
     if request.method() == Method::TRACE { Err(StatusCode::FORBIDDEN) } else { Ok(request) }
 }
@@ -124,7 +124,7 @@ async fn carry_out(
     }
 }
 
-/// Closes a part of the connections: `{"percentage": 25}`.
+/// Closes a percentage of the connections: `{"percentage": 25}`.
 async fn shed(site: &Site, command: &str, body: Body) -> Answer {
     let wrong = |reason: &str| Answer::error(command, StatusCode::BAD_REQUEST, reason);
     let Ok(body) = collect(body, SHED_BODY_MAX, site.config.idle_max).await else {
@@ -151,7 +151,7 @@ async fn shed(site: &Site, command: &str, body: Body) -> Answer {
     Answer::new(command, answer)
 }
 
-/// What follows the commands' path; `None` if the path is another one.
+/// The rest of `path` after `command_url`; `None` if `path` is not under that prefix.
 fn under<'a>(command_url: &str, path: &'a str) -> Option<&'a str> {
     let rest = path.strip_prefix(command_url.trim_matches('/'))?;
     if rest.is_empty() {
@@ -171,15 +171,15 @@ fn links(command_url: &str) -> Response {
     ([(header::CONTENT_TYPE, "text/html; charset=utf-8")], page).into_response()
 }
 
-/// Text as it stands in an attribute of HTML.
+/// Escapes text for an HTML attribute.
 fn escaped(text: &str) -> String {
     text.replace('&', "&amp;").replace('"', "&quot;").replace('<', "&lt;").replace('>', "&gt;")
 }
 
-/// ZooKeeper takes the interval for snapshots as microseconds, and that for restores as
-/// milliseconds. Backups count on it.
+/// ZooKeeper interprets the same interval as microseconds for snapshots and as milliseconds for
+/// restores. Backups depend on this.
 const SNAPSHOTS_PER_RESTORE: u32 = 1000;
-/// A body that says how many connections to close needs no more.
+/// The size limit for the request body of `shed_connections`.
 const SHED_BODY_MAX: usize = 4 << 10;
 
 #[cfg(test)]

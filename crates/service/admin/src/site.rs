@@ -1,4 +1,4 @@
-//! Opens the ports that a configuration asks for.
+//! Opens the configured HTTP ports.
 
 use crate::routes;
 use crate::subject::{About, Subject};
@@ -13,36 +13,37 @@ use web::{Access, OpenError, Port, Speaks, TokenError, Tokens, Web};
 /// The HTTP ports of a server. Dropping it closes them.
 #[allow(missing_debug_implementations)]
 pub struct Site {
-    /// `None` if no port was asked for.
+    /// `None` if no port is configured.
     web: Option<Web>,
     subject: Arc<Subject>,
     /// The address of the admin server; `None` if it is off, or could not be opened.
     pub admin: Option<SocketAddr>,
-    /// The addresses of the metrics: of plain text, then of TLS, as far as there are such ports.
+    /// The addresses of the configured metrics ports: plaintext first, then TLS.
     pub metrics: Vec<SocketAddr>,
 }
 
 /// Why the ports could not be opened.
 #[derive(Debug, thiserror::Error)]
 pub enum SiteError {
-    /// The system gives no thread.
+    /// A thread could not be spawned.
     #[error("the system gives no thread for the HTTP ports: {0}")]
     Thread(#[from] io::Error),
-    /// Metrics were asked for and cannot be served.
+    /// A configured metrics port cannot be opened.
     #[error("cannot boot the metrics provider: {0}")]
     Metrics(#[from] OpenError),
-    /// The certificates of the metrics' port cannot be used.
+    /// The certificates of the metrics port cannot be used.
     #[error("cannot boot the metrics provider: metricsProvider.ssl: {0}")]
     Certificates(#[from] tls::Error),
-    /// Those of the admin server cannot be used.
+    /// The certificates of the admin server cannot be used.
     #[error("the admin server cannot use ssl.quorum: {0}")]
     AdminCertificates(tls::Error),
-    /// The file with the tokens cannot be used.
+    /// The token file cannot be used.
     #[error("quorate.http.tokenFile: {0}")]
     Tokens(#[from] TokenError),
 }
 
-/// Reads the files of the HTTP ports, and opens no port. Returns every error.
+/// Validates the certificate and token files of the HTTP ports without opening a port. Returns
+/// every error.
 #[must_use]
 pub fn check(config: &Config) -> Vec<SiteError> {
     let Config { web, tls, .. } = config;
@@ -57,8 +58,8 @@ pub fn check(config: &Config) -> Vec<SiteError> {
 }
 
 impl Site {
-    /// Opens the ports. As in ZooKeeper, a server runs without an admin server that cannot be
-    /// opened, but not without metrics.
+    /// Opens the ports. As in ZooKeeper, failing to open the admin server is not fatal, but failing
+    /// to open a metrics port is.
     ///
     /// # Errors
     /// [`SiteError`].
@@ -81,12 +82,12 @@ impl Site {
         Ok(site)
     }
 
-    /// Says which server the ports tell of, once it has started.
+    /// Attaches the server that the ports report on, once it has started.
     pub fn started(&self, handle: Handle) {
         self.subject.started(handle);
     }
 
-    /// Closes the ports. Answers that are under way have a second to leave.
+    /// Closes the ports. Responses in flight get one second to complete.
     pub fn stop(self) {
         if let Some(web) = self.web {
             web.stop();
@@ -159,14 +160,14 @@ impl Site {
     }
 }
 
-/// Whether the admin server is encrypted. It has the certificates for other members.
+/// The TLS mode of the admin server. It uses the same certificates as connections between members.
 fn speaks(config: &Admin, certificates: &Certificates) -> Result<Speaks, tls::Error> {
     let secure = || {
         let client_auth = match config.client_certificates {
             true => tls::ClientAuth::Need,
             false => tls::ClientAuth::None,
         };
-        // Operators come from anywhere, so their names say nothing.
+        // Operators connect from anywhere, so their host names are not verified.
         let options = certificates.options.clone();
         let options = tls::Options { client_auth, check_client_name: false, ..options };
         tls::Server::open(options).map(Arc::new)

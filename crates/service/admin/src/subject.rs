@@ -1,26 +1,26 @@
-//! The server that the ports tell of.
+//! The server that the HTTP ports report on.
 
 use server::{Facts, Handle};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use web::Speaks;
 
-/// What is known of a server before it starts.
+/// Information about a server that is available before it starts.
 #[derive(Clone, Debug, Default)]
 pub struct About {
     /// The version that `srvr` shows.
     pub version: String,
-    /// The text of the file that the server was started with, without secrets.
+    /// The text of the configuration file that the server was started with, without secrets.
     pub initial_configuration: String,
-    /// The settings that somebody has made, as names of system properties, without secrets.
+    /// The explicitly configured settings, under their system property names, without secrets.
     pub properties: Vec<(String, String)>,
 }
 
-/// The server, from before its start until after its end.
+/// A reference to the server that is also valid before it starts and after it stops.
 #[allow(missing_debug_implementations)]
 pub(crate) struct Subject {
     about: About,
     handle: OnceLock<Handle>,
-    /// Of the HTTP ports with TLS.
+    /// The certificates of the HTTP ports that use TLS.
     certificates: Mutex<Vec<Arc<tls::Server>>>,
 }
 
@@ -29,7 +29,7 @@ impl Subject {
         Subject { about, handle: OnceLock::new(), certificates: Mutex::default() }
     }
 
-    /// Notes the certificate of an HTTP port, if it has one.
+    /// Records the certificate of an HTTP port, if it has one.
     pub(crate) fn presents(&self, speaks: &Speaks) {
         if let Speaks::Tls(server) | Speaks::Both(server) = speaks {
             self.certificates
@@ -39,13 +39,13 @@ impl Subject {
         }
     }
 
-    /// When the first of these certificates expires, in seconds since 1970.
+    /// The earliest expiry time of the recorded certificates, in seconds since 1970.
     pub(crate) fn certificate_expiry(&self) -> Option<i64> {
         let servers = self.certificates.lock().unwrap_or_else(PoisonError::into_inner);
         servers.iter().filter_map(|server| Some(server.expiry()?.not_after)).min()
     }
 
-    /// The server has recovered its data, and runs.
+    /// Records that the server has recovered its data and is running.
     pub(crate) fn started(&self, handle: Handle) {
         self.handle.get_or_init(|| handle);
     }
@@ -59,7 +59,7 @@ impl Subject {
         self.handle.get()
     }
 
-    /// What the server knows; `None` before it has recovered its data, and after its end.
+    /// The server's state; `None` before it has recovered its data, and after it has stopped.
     pub(crate) fn facts(&self) -> Option<Facts> {
         self.handle()?.facts()
     }

@@ -1,4 +1,4 @@
-//! The commands that send the whole tree, and take another in its place.
+//! The `snapshot` and `restore` commands, which download and replace the whole tree.
 
 use crate::access::Asker;
 use crate::answer::Answer;
@@ -12,7 +12,8 @@ use server::RestoreError;
 use std::sync::Arc;
 use web::{Download, Upload, blocking};
 
-/// Sends a snapshot of one moment; with `streaming=false` it only leaves one in the data directory.
+/// Sends a point-in-time snapshot. With `streaming=false`, it only writes a snapshot to the data
+/// directory.
 pub(crate) async fn snapshot(
     site: Arc<Site>,
     command: &'static str,
@@ -67,7 +68,7 @@ pub(crate) async fn snapshot(
     }
 }
 
-/// Brings the snapshot in the body back. What it acknowledges is durable.
+/// Restores the snapshot in the request body. An acknowledged restore is durable.
 pub(crate) async fn restore(
     site: Arc<Site>,
     command: &'static str,
@@ -91,7 +92,7 @@ pub(crate) async fn restore(
     let work = Arc::clone(&site);
     let restored = blocking(move || {
         let (handle, remote) = (work.subject.handle(), asker.as_ref().and_then(Asker::remote));
-        // The second is there, for it was checked.
+        // `remote` is always `Some`, because the request has been authorized.
         let (handle, remote) = handle.zip(remote).ok_or(RestoreError::Stopped)?;
         handle.restore(&mut upload, remote)
     });
@@ -108,7 +109,7 @@ pub(crate) async fn restore(
 }
 
 impl Site {
-    /// Whether snapshots say which transaction is their last one, as both commands need.
+    /// Whether snapshots record their last zxid, which both commands require.
     fn keeps_last_zxid(&self) -> bool {
         let facts = self.subject.facts();
         facts.is_none_or(|facts| facts.config().storage.snapshot_last_zxid)

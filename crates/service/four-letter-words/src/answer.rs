@@ -1,4 +1,4 @@
-//! From a word to its answer: asks the server for the facts of that word, and no others.
+//! Builds the response to a word, fetching from the server only the data that this word needs.
 
 use base::Zxid;
 
@@ -7,31 +7,31 @@ use crate::{
     WatchesBySession, WatchesSummary, Word,
 };
 
-/// The answer to most words while the server serves nobody.
+/// The response to most words while the server is not serving clients.
 pub const NOT_SERVING: &str = "This ZooKeeper instance is not currently serving requests";
 
-/// What a server must be able to say of itself. Each method copies its facts, and holds no lock
-/// when it returns.
+/// The data that a server must provide. Each method returns a copy, and holds no lock after it
+/// returns.
 pub trait Source {
-    /// What it is, or `None` while it does not serve clients.
+    /// The server's role, or `None` while it is not serving clients.
     fn mode(&self) -> Option<Mode>;
-    /// The facts of `srvr`.
+    /// The data for `srvr`.
     fn server(&self) -> Server;
     /// Every open connection.
     fn connections(&self) -> Vec<Connection>;
     /// The configuration in use.
     fn conf(&self) -> Conf;
-    /// The sizes of its directories.
+    /// The sizes of the server's directories.
     fn directory_sizes(&self) -> DirectorySizes;
     /// Sessions, ephemeral nodes and connections.
     fn dump(&self) -> Dump;
     /// The process and its machine.
     fn environment(&self) -> Environment;
-    /// The last digests of the tree, the oldest first.
+    /// The most recent digests of the tree, oldest first.
     fn digests(&self) -> Vec<(Zxid, i64)>;
     /// The text of `mntr`: see [`metrics::mntr`].
     fn metrics(&self) -> String;
-    /// How many watches there are.
+    /// Watch counts.
     fn watches_summary(&self) -> WatchesSummary;
     /// Watches by session.
     fn watches_by_session(&self) -> WatchesBySession;
@@ -41,14 +41,14 @@ pub trait Source {
     fn trace_mask(&self) -> i64;
     /// Changes the trace mask.
     fn set_trace_mask(&mut self, mask: i64);
-    /// Forgets what the connections counted.
+    /// Resets the statistics of all connections.
     fn reset_connections(&mut self);
-    /// Forgets what the server counted: traffic, proposal sizes and metrics.
+    /// Resets the server's statistics: traffic, proposal sizes and metrics.
     fn reset_server(&mut self);
 }
 
-/// The answer to a word that the whitelist allows. `argument` is what followed it, of
-/// [`Word::argument_size`] bytes; less counts as zeros in front.
+/// The response to a word that the whitelist allows. `argument` is the [`Word::argument_size`]
+/// bytes that followed the word. A shorter argument is padded with leading zeros.
 pub fn answer(word: Word, argument: &[u8], source: &mut impl Source) -> String {
     if word.needs_serving() && source.mode().is_none() {
         let newline = if word == Word::Hash { "" } else { "\n" };

@@ -11,30 +11,30 @@ pub struct DirectorySizes {
     pub log: u64,
 }
 
-/// The facts of `conf`, which its `Display` prints.
+/// The data for `conf`. `Display` prints the response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Conf {
     /// The port for clients, or -1.
     pub client_port: i32,
     /// The TLS port for clients, or -1.
     pub secure_client_port: i32,
-    /// The snapshots' directory, `version-2` included.
+    /// The snapshot directory, including `version-2`.
     pub data_dir: String,
-    /// The logs' directory, `version-2` included.
+    /// The transaction log directory, including `version-2`.
     pub data_log_dir: String,
     /// The sizes of these directories.
     pub sizes: DirectorySizes,
-    /// Milliseconds of a tick.
+    /// The length of a tick in milliseconds.
     pub tick_time_ms: i64,
-    /// Connections allowed to one address; 0 for no limit.
+    /// The maximum number of connections per client address; 0 for no limit.
     pub max_client_connections: i64,
-    /// The shortest session time-out that a client can get, in ms.
+    /// The minimum session timeout, in ms.
     pub min_session_timeout_ms: i64,
-    /// The longest session time-out that a client can get, in ms.
+    /// The maximum session timeout, in ms.
     pub max_session_timeout_ms: i64,
-    /// Connections that may wait to be accepted; -1 for the system's choice.
+    /// The listen backlog; -1 for the system default.
     pub client_port_listen_backlog: i64,
-    /// `myid`; 0 if alone.
+    /// `myid`; 0 for a standalone server.
     pub server_id: u64,
     /// The lines that only a member of an ensemble has.
     pub member: Option<MemberConf>,
@@ -47,11 +47,11 @@ pub struct MemberConf {
     pub init_limit: i64,
     /// Ticks that a follower may be behind.
     pub sync_limit: i64,
-    /// The ports for elections, one for each of its addresses.
+    /// The election ports, one for each address of the server.
     pub election_ports: Vec<u16>,
-    /// The ports for followers, one for each of its addresses.
+    /// The quorum ports, one for each address of the server.
     pub quorum_ports: Vec<u16>,
-    /// Whether it never votes.
+    /// Whether the server is an observer, which never votes.
     pub is_observer: bool,
     /// The text of the dynamic configuration; not shown by a read-only server.
     pub membership: Option<String>,

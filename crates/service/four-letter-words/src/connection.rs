@@ -9,13 +9,13 @@ use metrics::Summary;
 /// What the server waits for on a connection, as `cons` shows it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Interest {
-    /// Nothing: the connection is being closed, or held back.
+    /// Nothing: the connection is closing or throttled.
     None,
     /// Requests.
     Read,
-    /// Room for replies.
+    /// Buffer space to write replies.
     Write,
-    /// Both.
+    /// Both requests and buffer space.
     Both,
 }
 
@@ -24,22 +24,22 @@ pub enum Interest {
 pub struct Connection {
     /// The client's address.
     pub remote: SocketAddr,
-    /// Whether the server waits for requests, for room to write replies, or for both.
+    /// Whether the server waits to read requests, to write replies, or both.
     pub interest: Interest,
-    /// Requests that were not answered yet.
+    /// The number of outstanding requests.
     pub queued: u64,
-    /// Requests that came.
+    /// The number of requests received.
     pub received: u64,
-    /// Replies and events that went out.
+    /// The number of replies and events sent.
     pub sent: u64,
-    /// Its session, once there is one.
+    /// The connection's session, once it is established.
     pub session: Option<ConnectionSession>,
 }
 
-/// A connection's session, and what was done in it.
+/// A connection's session and its statistics.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConnectionSession {
-    /// Its id.
+    /// The session id.
     pub id: SessionId,
     /// The last operation's short name, such as `GETD`; `NA` before the first.
     pub last_operation: &'static str,
@@ -47,20 +47,20 @@ pub struct ConnectionSession {
     pub established: WallTime,
     /// The negotiated timeout in milliseconds.
     pub timeout_ms: i32,
-    /// The last request's xid; not shown below zero.
+    /// The last request's xid; omitted if negative.
     pub last_cxid: i64,
     /// The zxid in the last reply; -1 before the first.
     pub last_zxid: Zxid,
     /// When the last reply was sent: milliseconds of the server's monotonic clock.
     pub last_response_ms: u64,
-    /// Milliseconds that the last request took.
+    /// The latency of the last request, in milliseconds.
     pub last_latency_ms: u64,
-    /// Milliseconds that all requests took.
+    /// A summary of the latencies of all requests, in milliseconds.
     pub latency: Summary,
 }
 
 impl Connection {
-    /// The short form, of `stat`.
+    /// The short form, which `stat` prints.
     #[must_use]
     pub fn brief(&self) -> impl fmt::Display {
         fmt::from_fn(|f| {

@@ -1,4 +1,4 @@
-//! `dump`: sessions, ephemeral nodes and connections, by when they expire.
+//! `dump`: sessions, ephemeral nodes and connections, grouped by expiry time.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -7,7 +7,7 @@ use base::{SessionId, WallTime};
 
 use crate::{java_address, java_date};
 
-/// Things by the time at which they expire, the earliest first.
+/// Items grouped by expiry time, earliest first.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Buckets<T>(pub Vec<(WallTime, Vec<T>)>);
 
@@ -20,22 +20,22 @@ impl<T> Default for Buckets<T> {
 /// The sessions that a server knows.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Sessions {
-    /// It decides about them: a standalone server or a leader.
+    /// This server tracks their expiry: it is standalone or the leader.
     Tracked(Buckets<SessionId>),
-    /// The leader decides about them; with their timeouts in milliseconds, by id.
+    /// The leader tracks their expiry. Holds each session's timeout in milliseconds, by id.
     Known(Vec<(SessionId, i32)>),
 }
 
-/// The facts of `dump`, which its `Display` prints.
+/// The data for `dump`. `Display` prints the response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Dump {
-    /// Sessions that only this server knows; `None` if there are no such sessions at all.
+    /// Local sessions, which only this server knows; `None` if local sessions are not in use.
     pub local_sessions: Option<Buckets<SessionId>>,
-    /// Sessions that the ensemble knows.
+    /// Global sessions, which the whole ensemble knows.
     pub sessions: Sessions,
     /// The ephemeral nodes of each session that has any.
     pub ephemerals: Vec<(SessionId, Vec<String>)>,
-    /// Connections, with the sessions that they have or [`SessionId::NONE`].
+    /// Connections, each with its session or [`SessionId::NONE`].
     pub connections: Buckets<(SocketAddr, SessionId)>,
 }
 

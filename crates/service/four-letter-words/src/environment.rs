@@ -2,34 +2,34 @@
 
 use std::fmt;
 
-/// The facts of `envi`, which its `Display` prints.
+/// The data for `envi`. `Display` prints the response.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Environment {
     /// The full version.
     pub version: String,
-    /// The machine's name.
+    /// The host name.
     pub host_name: String,
-    /// The system's name, such as `Linux`.
+    /// The name of the operating system, such as `Linux`.
     pub os_name: String,
-    /// The processor in Java's words: see [`java_arch`].
+    /// The CPU architecture as Java names it: see [`java_arch`].
     pub os_arch: String,
     /// The kernel's version.
     pub os_version: String,
     /// The user that runs the process.
     pub user_name: String,
-    /// That user's home.
+    /// That user's home directory.
     pub user_home: String,
     /// The working directory.
     pub user_dir: String,
-    /// Bytes of memory that are free.
+    /// Free memory, in bytes.
     pub memory_free: u64,
-    /// Bytes of memory that the process may have.
+    /// The memory limit of the process, in bytes.
     pub memory_max: u64,
-    /// Bytes of memory that the process has.
+    /// The memory that the process uses, in bytes.
     pub memory_total: u64,
 }
 
-/// Java's word for a processor that Rust names so.
+/// Converts Rust's name for a CPU architecture to Java's.
 #[must_use]
 pub fn java_arch(arch: &str) -> &str {
     match arch {
@@ -45,7 +45,7 @@ impl fmt::Display for Environment {
         writeln!(f, "Environment:")?;
         writeln!(f, "zookeeper.version={}", self.version)?;
         writeln!(f, "host.name={}", self.host_name)?;
-        // The keys stay, because tools expect them; there is no Java to tell of.
+        // There is no JVM, but tools expect these keys.
         for key in ABSENT {
             writeln!(f, "{key}=none")?;
         }

@@ -1,9 +1,14 @@
-//! The four-letter words: from facts about a server to the text that ZooKeeper's tools parse.
+//! The four-letter words: formats a server's state as the text that ZooKeeper's tools parse.
 //!
-//! Pure functions. A server implements [`Source`]; [`answer()`] asks it for the facts of one word.
-//! A server whose facts live elsewhere can gather them itself: every struct of facts here prints
-//! the text of its word with `Display`.
-//! Source: ZooKeeper's documented words, compared with answers captured from version 3.9.5.
+//! A server implements [`Source`], and [`answer()`] fetches from it the data for one word. A server
+//! whose state lives elsewhere can collect the data itself: each data struct prints the response to
+//! its word with `Display`.
+//!
+//! Source: ZooKeeper's documented words, compared with responses captured from version 3.9.5.
+//!
+//! # Invariants
+//!
+//! - The crate keeps no state. Its functions are pure, and the caller supplies all data.
 
 mod answer;
 mod conf;

@@ -1,4 +1,4 @@
-//! `srvr` and `stat`: the server in short.
+//! `srvr` and `stat`: a summary of the server.
 
 use std::fmt;
 
@@ -7,23 +7,23 @@ use metrics::{Sizes, Traffic, java_double};
 
 use crate::Connection;
 
-/// The role of a server, as its words name it.
+/// The role of a server, as the four-letter words report it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mode {
-    /// It has no ensemble.
+    /// The server is not part of an ensemble.
     Standalone,
-    /// It leads its ensemble.
+    /// The server leads its ensemble.
     Leader,
-    /// It follows a leader, and may vote.
+    /// The server follows a leader, and can vote.
     Follower,
-    /// It follows a leader, and never votes.
+    /// The server follows a leader, and never votes.
     Observer,
-    /// It has no quorum, and serves reads.
+    /// The server has no quorum, and serves only reads.
     ReadOnly,
 }
 
 impl Mode {
-    /// Its name in `srvr`, and the `server_state` of `mntr`.
+    /// The mode's name in `srvr`, and the `server_state` of `mntr`.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -36,28 +36,28 @@ impl Mode {
     }
 }
 
-/// The facts of `srvr`, which its `Display` prints.
+/// The data for `srvr`. `Display` prints the response.
 #[derive(Clone, Debug)]
 pub struct Server {
     /// The full version.
     pub version: String,
     /// Packets and latencies of all connections together.
     pub traffic: Traffic,
-    /// Open connections, the asking one included.
+    /// The number of open connections, including the one that sent the word.
     pub connections: usize,
-    /// Requests that were not answered yet.
+    /// The number of outstanding requests.
     pub outstanding: u64,
-    /// The last transaction that is applied.
+    /// The last applied transaction.
     pub zxid: Zxid,
-    /// Its role.
+    /// The server's role.
     pub mode: Mode,
-    /// Nodes of the tree.
+    /// The number of znodes.
     pub node_count: u64,
     /// The sizes of proposals, in bytes. Only a leader shows them, and only if there were any.
     pub proposal_sizes: Option<Sizes>,
 }
 
-/// The facts of `stat`, which its `Display` prints.
+/// The data for `stat`. `Display` prints the response.
 #[derive(Clone, Debug)]
 pub struct Stat {
     /// The server.

@@ -1,4 +1,4 @@
-//! Every word against what a real server answered, or against the documented sample.
+//! Compares every word with a response captured from ZooKeeper, or with the documented sample.
 
 use std::net::SocketAddr;
 
@@ -32,7 +32,7 @@ fn after(ms: i64) -> WallTime {
     WallTime(SOON.0 + ms)
 }
 
-/// The standalone server, at the moment of each captured answer.
+/// The state of the standalone server when each response was captured.
 #[derive(Default)]
 struct Captured {
     is_reset: bool,

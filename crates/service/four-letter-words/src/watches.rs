@@ -1,26 +1,26 @@
-//! `wchs`, `wchc` and `wchp`: watches of data, as ZooKeeper's words leave out those of
-//! children.
+//! `wchs`, `wchc` and `wchp`: data watches only, because ZooKeeper omits child watches from these
+//! words.
 
 use std::fmt;
 
 use base::SessionId;
 
-/// The facts of `wchs`, which its `Display` prints.
+/// The data for `wchs`. `Display` prints the response.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct WatchesSummary {
-    /// Connections that watch something.
+    /// The number of connections that have a watch.
     pub connections: usize,
-    /// Paths that are watched.
+    /// The number of watched paths.
     pub paths: usize,
-    /// Pairs of both.
+    /// The number of watches, each a pair of connection and path.
     pub watches: usize,
 }
 
-/// The facts of `wchc`, which its `Display` prints.
+/// The data for `wchc`. `Display` prints the response.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct WatchesBySession(pub Vec<(SessionId, Vec<String>)>);
 
-/// The facts of `wchp`, which its `Display` prints.
+/// The data for `wchp`. `Display` prints the response.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct WatchesByPath(pub Vec<(String, Vec<SessionId>)>);
 

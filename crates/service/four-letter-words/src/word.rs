@@ -1,4 +1,4 @@
-//! The table of words, and who may ask them.
+//! The table of four-letter words, and the whitelist.
 
 use std::collections::BTreeSet;
 
@@ -12,19 +12,19 @@ macro_rules! words {
             /// Every word.
             pub const ALL: &[Word] = &[$(Word::$name,)*];
 
-            /// The four letters.
+            /// The word's four-letter name.
             #[must_use]
             pub const fn name(self) -> &'static str {
                 match self { $(Word::$name => $text,)* }
             }
 
-            /// Whether only a server that serves clients can answer.
+            /// Whether the word requires that the server is serving clients.
             #[must_use]
             pub const fn needs_serving(self) -> bool {
                 match self { $(Word::$name => $serving,)* }
             }
 
-            /// What it is for, in a line.
+            /// A one-line description.
             #[must_use]
             pub const fn help(self) -> &'static str {
                 match self { $(Word::$name => $help,)* }
@@ -54,23 +54,25 @@ words! {
     Wchs "wchs" true "How many watches there are.",
 }
 
-/// What telnet sends when it is interrupted: no word and no length, the connection is closed.
+/// The bytes that telnet sends on an interrupt. They are neither a word nor a frame length, and the
+/// server closes the connection.
 pub const TELNET_INTERRUPT: [u8; 4] = [0xff, 0xf4, 0xff, 0xfd];
 
 impl Word {
-    /// The word that the first four bytes of a connection are; `None` if they are a length.
+    /// Parses the first four bytes of a connection as a word; `None` if they are a frame length.
     #[must_use]
     pub fn parse(bytes: &[u8; 4]) -> Option<Word> {
         Word::ALL.iter().copied().find(|word| word.name().as_bytes() == bytes)
     }
 
-    /// How many bytes follow the word: eight of the trace mask, a big-endian number.
+    /// The number of bytes that follow the word. Only `stmk` has an argument: the trace mask, as
+    /// eight big-endian bytes.
     #[must_use]
     pub const fn argument_size(self) -> usize {
         if matches!(self, Word::Stmk) { 8 } else { 0 }
     }
 
-    /// The answer to a word that is not in the whitelist.
+    /// The response to a word that is not in the whitelist.
     #[must_use]
     pub fn refusal(self) -> String {
         format!("{} is not executed because it is not in the whitelist.\n", self.name())
@@ -82,15 +84,15 @@ impl Word {
 pub struct Whitelist(BTreeSet<Word>);
 
 impl Default for Whitelist {
-    /// `srvr` alone, which scripts depend on.
+    /// Only `srvr`, which scripts depend on.
     fn default() -> Self {
         Whitelist(BTreeSet::from([Word::Srvr]))
     }
 }
 
 impl Whitelist {
-    /// The list that `4lw.commands.whitelist` holds: names with commas between, `*` for all.
-    /// Unknown names are ignored, `srvr` is always in.
+    /// Parses `4lw.commands.whitelist`: comma-separated names, or `*` for all. Unknown names are
+    /// ignored, and `srvr` is always included.
     #[must_use]
     pub fn parse(setting: &str) -> Whitelist {
         let mut list = Whitelist::default();
@@ -100,7 +102,8 @@ impl Whitelist {
         list
     }
 
-    /// Adds a word: `isro` where read-only mode is enabled, for clients look for such servers.
+    /// Adds a word. Read-only mode adds `isro`, which clients use to find out whether a server is
+    /// read-only.
     #[must_use]
     pub fn with(mut self, word: Word) -> Whitelist {
         self.0.insert(word);

@@ -1,11 +1,11 @@
-//! Writes the records of the audit log, as log lines under a name of their own. So the program that
-//! runs the server decides where they go.
+//! Writes audit records as log lines with their own target, `audit`, so that the program that runs
+//! the server decides where they go.
 
 use rustix::process::getuid;
 use std::sync::LazyLock;
 use trace::{Audit, Outcome};
 
-/// Writes one record. Failures are errors, as in ZooKeeper's log.
+/// Writes one record. Failures are logged at error level, as in ZooKeeper.
 pub fn write_audit(record: &Audit) {
     let line = record.line(&USER);
     if record.outcome == Outcome::Failure {
@@ -15,7 +15,7 @@ pub fn write_audit(record: &Audit) {
     }
 }
 
-/// The name of the user that the server runs as, or the number if there is no such user.
+/// The name of the user that the server runs as, or the numeric id if it has no name.
 static USER: LazyLock<String> = LazyLock::new(|| {
     let users = std::fs::read_to_string("/etc/passwd").unwrap_or_default();
     let id = getuid().as_raw().to_string();

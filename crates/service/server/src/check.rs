@@ -1,4 +1,5 @@
-//! Finds what would keep a server from starting, without its ports and without changing its data.
+//! Detects problems that would prevent a server from starting, without binding its ports or
+//! changing its data.
 
 use crate::server::StartError;
 use crate::settings::Settings;
@@ -9,7 +10,7 @@ use std::io;
 use std::path::Path;
 use storage::{LockError, StdDisk};
 
-/// Reads the key stores, keytabs and keyrings of a configuration, and looks at its directories.
+/// Reads the key stores, keytabs and keyrings of a configuration, and checks its directories.
 /// Returns every error.
 #[must_use]
 pub fn check(config: &Config) -> Vec<StartError> {

@@ -1,25 +1,25 @@
-//! The clocks: monotonic time since the process began, and wall time. Tests can set both ahead.
+//! Monotonic time since process start, and wall time. Tests can advance both.
 
 use base::{Time, WallTime};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-/// Tells the time. All copies of one clock agree.
+/// The server's clock. All copies of a clock agree.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Clock {
     origin: Instant,
-    /// Copies share it for as long as the process runs: a clock is read too often to count them.
+    /// Shared by all copies and never freed: a clock is used too often for reference counting.
     ahead: &'static Ahead,
 }
 
-/// How far a clock was set ahead, in nanoseconds. Every request reads it, so that nothing that is
-/// written often may share its cache lines.
+/// The offset by which a clock was advanced, in nanoseconds. Every request reads it, so it must not
+/// share a cache line with frequently written data.
 #[derive(Debug, Default)]
 #[repr(align(128))]
 struct Ahead(AtomicU64);
 
 impl Clock {
-    /// Starts a clock a little after [`Time::ZERO`], because zero stands for "never" in places.
+    /// Starts a clock slightly after [`Time::ZERO`], because some code uses zero to mean "never".
     #[must_use]
     pub(crate) fn start() -> Clock {
         let origin = Instant::now();
@@ -27,7 +27,7 @@ impl Clock {
         Clock { origin, ahead: Box::leak(Box::default()) }
     }
 
-    /// Sets the clock ahead.
+    /// Advances the clock.
     pub(crate) fn skip(&self, time: Duration) {
         let nanos = u64::try_from(time.as_nanos()).unwrap_or(u64::MAX);
         self.ahead.0.fetch_add(nanos, Ordering::Relaxed);
@@ -51,16 +51,16 @@ impl Clock {
         WallTime(i64::try_from(since.as_millis()).unwrap_or(i64::MAX))
     }
 
-    /// The wall time at which the monotonic clock shows `time`, unless the wall clock is set
-    /// meanwhile.
+    /// The wall time that corresponds to the monotonic `time`, assuming that the wall clock is not
+    /// adjusted in between.
     #[must_use]
     pub(crate) fn wall_at(&self, time: Time) -> WallTime {
         let ms = |time: Time| i64::try_from(time.as_millis()).unwrap_or(i64::MAX);
         WallTime(self.wall().0.saturating_add(ms(time)).saturating_sub(ms(self.now())))
     }
 
-    /// The instant of `time`, for timers. What is more than a year ahead is cut to a year, because
-    /// an instant cannot hold everything that [`Time`] can.
+    /// Converts `time` to an instant, for timers. The result is capped at one year from now,
+    /// because an instant cannot represent every [`Time`].
     #[must_use]
     pub(crate) fn instant(&self, time: Time) -> Instant {
         let far = Duration::from_hours(24 * 365);

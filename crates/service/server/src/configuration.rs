@@ -1,11 +1,13 @@
-//! Keeps the configuration of the ensemble on the disk when a reconfiguration has changed it.
+//! Persists the ensemble's configuration after a reconfiguration.
 //!
-//! A member that was started with a configuration file keeps it as ZooKeeper does: the
-//! configuration in force is in a dynamic file beside that file, which names it, and one that was
-//! only proposed is in another. A member that was started without a file keeps both as texts in the
-//! data directory. At a start they count if they are later than the configuration from the command
-//! line. Invariant: the static file never names a dynamic file that is not complete, for such a
-//! member could not start.
+//! A member that was started with a configuration file stores it as ZooKeeper does: the committed
+//! configuration is in a dynamic file next to the static file, which refers to it, and a proposed
+//! configuration is in a second dynamic file. A member that was started without a file stores both
+//! as text files in the data directory. At startup, these take precedence if they are newer than
+//! the configuration from the command line.
+//!
+//! Invariant: the static file never refers to an incomplete dynamic file, because the member could
+//! then not start.
 
 use crate::server::StartError;
 use config::{Ensemble, dynamic};
@@ -15,7 +17,7 @@ use std::path::{Path, PathBuf};
 use storage::{Disk, DiskFile, Error, write_bytes, write_text};
 use wire::quorum::{Address, Membership, Rules};
 
-/// Writes the dynamic files beside the static file.
+/// Writes the dynamic files next to the static file.
 pub(crate) struct ConfigurationFiles<D> {
     disk: D,
     static_file: PathBuf,
@@ -32,10 +34,10 @@ impl<D> fmt::Debug for ConfigurationFiles<D> {
 }
 
 impl<D: Disk> ConfigurationFiles<D> {
-    /// For a member that was started with a file; `None` without one.
+    /// `None` if the member was started without a configuration file.
     pub(crate) fn new(disk: D, ensemble: &Ensemble) -> Option<ConfigurationFiles<D>> {
         let static_file = &ensemble.files.as_ref()?.static_file;
-        // The files name each other, and so must not depend on where the server was started.
+        // The files refer to each other, so their paths must not depend on the working directory.
         let absolute = std::path::absolute(static_file);
         let static_file = absolute.unwrap_or_else(|_| static_file.clone());
         let me = ensemble.me.0.cast_signed();
@@ -60,7 +62,7 @@ impl<D: Disk> ConfigurationFiles<D> {
         Ok(())
     }
 
-    /// Copies the static file before the first change, while it still names the servers itself.
+    /// Backs up the static file before the first change, while it still lists the servers itself.
     fn back_up(&self, original: &[u8]) -> Result<(), Error> {
         if !dynamic::names_servers(original) {
             return Ok(());
@@ -76,18 +78,18 @@ impl<D: Disk + Send + Sync> Texts for ConfigurationFiles<D> {
         }
         match text.and_then(|text| parse(text, self.rules)) {
             Some(membership) => self.in_force(&membership),
-            None => Ok(()), // one is always in force, so there is nothing to remove
+            None => Ok(()), // a committed configuration is never removed
         }
     }
 }
 
-/// For a server without a static file: takes the configuration from its data directory, if that is
-/// later than the one from the command line.
+/// For a server without a static file: uses the configuration in the data directory if it is newer
+/// than the one from the command line.
 ///
 /// # Errors
-/// If it cannot be read, or if the ensemble has removed this server since the configuration on the
-/// command line. Others that were removed as well might otherwise form an ensemble with it. A
-/// server with a static file does not start either, nor does ZooKeeper.
+/// If the configuration cannot be read, or if the ensemble has removed this server since the
+/// configuration on the command line. The server could otherwise form an ensemble with other
+/// removed servers. A removed server with a static file does not start either, nor does ZooKeeper.
 pub(crate) fn adopt<D: Disk>(
     disk: &D,
     data_dir: &Path,
@@ -120,8 +122,8 @@ pub(crate) fn adopt<D: Disk>(
     Ok(())
 }
 
-/// Notes a new configuration, and warns of what takes effect only at a restart. Returns the address
-/// at which clients are served from now on, if that has changed.
+/// Records a new configuration, and warns about changes that take effect only after a restart.
+/// Returns the new client address, if it has changed.
 pub(crate) fn changed(ensemble: &mut Ensemble, text: &str) -> Option<Address> {
     let membership = parse(text, ensemble.rules)?;
     let me = ensemble.me.0.cast_signed();
@@ -141,7 +143,7 @@ pub(crate) fn changed(ensemble: &mut Ensemble, text: &str) -> Option<Address> {
     now.client().filter(|client| before.client() != Some(*client)).cloned()
 }
 
-/// Reads a configuration that the engine has written.
+/// Parses a configuration that the engine has written.
 fn parse(text: &str, rules: Rules) -> Option<Membership> {
     let rules = Rules { standalone: false, ..rules };
     Membership::parse(text, &rules).ok()
@@ -166,7 +168,7 @@ fn read<D: Disk>(disk: &D, path: &Path) -> Result<Option<Vec<u8>>, Error> {
     }
 }
 
-/// Bytes to read at a time, which is more than most of these files hold.
+/// Bytes per read. Most of these files are smaller.
 const CHUNK_BYTES: usize = 16 << 10;
 
 #[cfg(test)]

@@ -1,5 +1,5 @@
-//! What the server counts. Each thread counts in a block of its own, so that none waits for
-//! another, and the blocks are merged when someone asks for the figures.
+//! The server's counters. Each thread has its own block of counters to avoid contention, and the
+//! blocks are merged when metrics are requested.
 
 use keeper::{Latency, Tally};
 use metrics::{Distributions, Metrics, RingGauges, Sizes, Traffic};
@@ -11,11 +11,11 @@ pub(crate) struct Counters {
     pub(crate) traffic: Traffic,
     pub(crate) metrics: Metrics,
     pub(crate) auth_failures: u64,
-    /// Commits that took longer than the limit for a warning.
+    /// Commits that exceeded the warning threshold.
     pub(crate) slow_syncs: u64,
-    /// Sizes of the proposals of this server as leader.
+    /// Sizes of the proposals that this server made as leader.
     pub(crate) proposal_sizes: Sizes,
-    /// What the ring had counted at the last timer or event. Only the driver's block has it.
+    /// The ring's counters as of the last timer or event. Only the driver's block has them.
     pub(crate) ring: Option<RingGauges>,
 }
 
@@ -30,7 +30,7 @@ impl Counters {
         self.ring = self.ring.or(other.ring);
     }
 
-    /// Adds what a connection has done since it was last asked.
+    /// Adds a connection's activity since its tally was last taken.
     pub(crate) fn connection_did(&mut self, tally: &Tally) {
         let Counters { traffic, metrics, auth_failures, .. } = self;
         *auth_failures += tally.auth_failures;
@@ -55,8 +55,8 @@ impl Counters {
     }
 }
 
-/// The durations in milliseconds, each with how often it counts. Only the shortest, the longest and
-/// the sum of all were kept, so all others count with their mean.
+/// Approximates the recorded durations as pairs of milliseconds and count. Only the minimum, the
+/// maximum and the sum were kept, so all other durations are represented by their mean.
 pub(crate) fn spread(latency: &Latency) -> [(u64, u64); 3] {
     let Latency { count, sum, min, max } = *latency;
     let others = count.saturating_sub(2);

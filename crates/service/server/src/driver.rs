@@ -1,21 +1,21 @@
 //! Drives the member, on one thread at a time.
 //!
-//! The driver stands behind a mutex. A thread that has work for the member leaves it in the
-//! [`Inbox`] and tries to lock the driver; if another thread drives already, that one takes the
-//! work as well. Usually the driving thread is a worker, and when the disk is slow it is that of
+//! A mutex protects the driver. A thread that has work for the member puts it in the [`Inbox`] and
+//! tries to lock the driver. If another thread is already driving, that thread picks up the work.
+//! The driving thread is usually a worker. When the disk is slow, it is the thread of
 //! [`crate::journalist`].
 //!
 //! A round takes everything from the inbox, has the member prepare it, makes the records durable
-//! with one commit, and has them applied and answered. Requests that arrive meanwhile are the next
-//! round: no timer waits for a batch to fill. After the first failed write or sync the driver
-//! writes nothing more, and tells the member so with `Input::DiskFailed`.
+//! with one commit, and has the member apply them and reply. Requests that arrive in the meantime
+//! form the next round: no timer waits for a batch to fill. After the first failed write or sync,
+//! the driver stops writing and notifies the member with `Input::DiskFailed`.
 //!
-//! Messages to other members leave in two bundles: those that preparing has produced before this
-//! server waits for its own disk, so that all disks work at the same time; and those that need
-//! durability, such as acknowledgements, right after the commit.
+//! Messages to other members are sent in two batches. Messages produced while preparing are sent
+//! before this server waits for its own disk, so that all disks work in parallel. Messages that
+//! require durability, such as acknowledgements, are sent right after the commit.
 //!
-//! In each round the member handles events of its links before the requests of clients. Messages
-//! complete older requests, and whether a link is lost decides what becomes of new ones.
+//! In each round the member handles link events before client requests. Messages complete older
+//! requests, and the loss of a link determines how new requests are handled.
 
 mod commits;
 mod counts;
@@ -55,29 +55,30 @@ use trace::{Ensemble as Happening, Event};
 use tree::Tree;
 use wire::quorum::Address;
 
-/// The member with its journal and its links. It stands behind the mutex of [`crate::service`], so
-/// one thread at a time drives it.
+/// The member with its journal and its links. The mutex in [`crate::service`] protects it, so only
+/// one thread drives it at a time.
 pub(crate) struct Driver {
     pub(crate) member: Member<SharedHub>,
     journal: Option<Box<dyn Ledger>>,
-    /// A journal that has failed. Dropping it may wait for the disk, so that is left to
+    /// A journal that has failed. Dropping it may block on the disk, so that is deferred to
     /// [`Driver::close`], when the server stops.
     failed_journal: Option<Box<dyn Ledger>>,
     hub: Arc<Hub>,
     peers: Peers,
-    /// The ensemble as this server knows it: the configured one, and then each new configuration.
-    /// `None` on a server alone.
+    /// This server's view of the ensemble: initially as configured, then updated by each
+    /// reconfiguration. `None` on a standalone server.
     ensemble: Option<Box<Ensemble>>,
-    /// Whether the journal keeps nothing, because this server has begun as an observer without one.
+    /// Whether the journal persists nothing, because this server started as an observer without a
+    /// log.
     keeps_nothing: bool,
-    /// A new address for clients, until the service has moved its listener there.
+    /// A new client address, held until the service moves its listener there.
     client_address: Option<Address>,
     outputs: Vec<Output>,
-    /// Empty between rounds, and only kept because its memory can be used again.
+    /// Empty between rounds. Kept only to reuse its allocation.
     facts: Vec<Fact>,
-    /// What was appended to the journal since the last commit began.
+    /// The records appended to the journal since the last commit began.
     batch: Batch,
-    /// The commit that the thread `log-sync` has under way, for its figures.
+    /// The commit in progress on the `log-sync` thread, for its metrics.
     syncing: Option<Syncing>,
     published: Arc<Published>,
     clock: Clock,
@@ -86,14 +87,14 @@ pub(crate) struct Driver {
     reads_due: Vec<Read>,
     failure: Failure,
     journey: Journey,
-    /// When the standing was last published without an event.
+    /// When the member's status was last published periodically, rather than because of an event.
     published_at: Time,
     latencies: Latencies,
     samples: Samples,
-    /// The member's role while it serves clients; `None` while it does not, and on a server alone.
+    /// The member's role while it serves clients; otherwise `None`, as on a standalone server.
     serves: Option<PeerState>,
     refusals: Refusals,
-    /// Whether the member has ended with `Output::Fatal`. It gets no input after that.
+    /// Whether the member has stopped with `Output::Fatal`. It receives no input after that.
     is_over: bool,
 }
 
@@ -101,7 +102,7 @@ pub(crate) struct Driver {
 pub(crate) struct Parts {
     /// The member, just recovered.
     pub(crate) member: Member<SharedHub>,
-    /// The first outputs, which its recovery has returned.
+    /// The initial outputs, which the member's recovery returned.
     pub(crate) outputs: Vec<Output>,
     pub(crate) journal: Box<dyn Ledger>,
     pub(crate) hub: Arc<Hub>,
@@ -115,7 +116,7 @@ pub(crate) struct Parts {
 }
 
 impl Driver {
-    /// Makes the driver, and performs the outputs of the member's recovery.
+    /// Creates the driver, and performs the outputs of the member's recovery.
     pub(crate) fn new(parts: Parts) -> Driver {
         let Parts { member, outputs, journal, hub, peers, ensemble, .. } = parts;
         let Parts { clock, sync_warning, published, failure, .. } = parts;
@@ -153,19 +154,19 @@ impl Driver {
         driver
     }
 
-    /// Drives one round: everything in the inbox is prepared, made durable, applied and answered.
-    /// Returns whether the timer was among it.
+    /// Drives one round: prepares everything in the inbox, makes it durable, applies it and
+    /// replies. Returns whether the inbox contained a timer expiry.
     ///
-    /// With [`Pace::Overlapped`] a large batch may still be on its way to the disk when this
-    /// returns. Then [`Driver::has_more`] is true, and the caller has to drive another such round.
+    /// With [`Pace::Overlapped`], a large batch may still be syncing when this returns.
+    /// [`Driver::has_more`] is then true, and the caller must drive another such round.
     pub(crate) fn round(&mut self, inbox: &Inbox, pace: Pace) -> bool {
         let started = self.clock.now();
         let facts = std::mem::take(&mut self.facts);
         let waiting = inbox.take(self.member.spare(), facts);
         let Waiting { mut submissions, facts, snapshot, timer } = waiting;
         if self.member.order() == Order::Requests {
-            // If a token is among the facts, it takes the new requests along, and it leaves before this
-            // member applies what it has brought.
+            // If the link events include a token, the new requests are sent with it, and it is
+            // passed on before this member applies the entries that it delivered.
             self.member.defer_applying();
             if !submissions.is_empty() {
                 self.prepare(std::mem::take(&mut submissions), started);
@@ -189,7 +190,7 @@ impl Driver {
             Pace::Whole => self.commit_all(),
         }
         self.apply_deferred();
-        self.peers.flush(); // a disk that has failed leaves messages, too
+        self.peers.flush(); // a disk failure also produces messages
         inbox.member_has(self.member.keeper().outstanding());
         self.count_decided();
         let ended = self.clock.now();
@@ -198,21 +199,21 @@ impl Driver {
             self.publish();
         }
         if ended.since(started) > STALL {
-            // Clients may have sent pings that nobody could read meanwhile: their sessions must not
-            // expire before those are read.
+            // Clients may have sent pings that could not be read during the stall. Their sessions
+            // must not expire before those pings are read.
             self.member.hold_expiry(ended + GRACE);
         }
         timer
     }
 
-    /// Whether a sync is under way, or appended records still need one.
+    /// Whether a sync is in progress, or appended records still need one.
     pub(crate) fn has_more(&self) -> bool {
         self.journal.as_ref().is_some_and(|journal| journal.is_syncing() || journal.is_dirty())
     }
 
-    /// Gives the member what came from other members. This comes before the requests of our own
-    /// clients: acknowledgements complete older requests, the loss of a link decides what becomes
-    /// of new ones, and the messages that follow from both leave together.
+    /// Passes events from other members to the member. This runs before the requests of local
+    /// clients: acknowledgements complete older requests, the loss of a link determines how new
+    /// ones are handled, and the messages that result from both are sent together.
     fn take_in(&mut self, mut facts: Vec<Fact>) {
         for fact in facts.drain(..) {
             let wall = self.clock.wall();
@@ -233,7 +234,8 @@ impl Driver {
         }
         self.facts = facts;
         if self.member.order() == Order::Requests {
-            // The whole ring waits for a round of this member, so it takes a state in small pieces.
+            // The whole ring waits while this member runs a round, so a state transfer is received
+            // in small chunks.
             self.peers.pace(self.member.fetches_on());
         }
     }
@@ -253,8 +255,8 @@ impl Driver {
         });
     }
 
-    /// Asks the member to give up its leadership, because this server is about to stop. Returns
-    /// whether there is a member that can take it over.
+    /// Asks the member to step down as leader, because this server is about to stop. Returns
+    /// whether another member can take over.
     pub(crate) fn leave(&mut self) -> bool {
         let can_leave = self.member.successor().is_some();
         self.handle(Input::Leaving);
@@ -262,7 +264,8 @@ impl Driver {
         can_leave
     }
 
-    /// The oracle of two servers has said whether this one may go on without the other.
+    /// Passes on the oracle's decision in a two-server ensemble: whether this server may continue
+    /// without the other.
     pub(crate) fn oracle_says(&mut self, may_go_on: bool) {
         if !self.is_over {
             let (now, wall) = (self.clock.now(), self.clock.wall());
@@ -282,12 +285,12 @@ impl Driver {
         self.member.deadline()
     }
 
-    /// Puts another tree in place of this one, on the disk first. Requests that came before are
-    /// made durable and answered before that; clients have to connect again. Returns the zxid at
-    /// which the new tree begins.
+    /// Replaces the tree, on disk first. Earlier requests are made durable and answered before
+    /// that, and clients have to reconnect. Returns the zxid at which the new tree begins.
     ///
     /// # Errors
-    /// If the disk fails, or has failed before. The next start then finds either tree.
+    /// If the disk fails, or has failed before. The next start then recovers either the old or the
+    /// new tree.
     pub(crate) fn replace(
         &mut self,
         mut tree: Tree,
@@ -307,26 +310,26 @@ impl Driver {
         Ok(zxid)
     }
 
-    /// Closes the journal, which may wait for the disk. Nothing can be written after that.
+    /// Closes the journal, which may block on the disk. Nothing can be written after that.
     pub(crate) fn close(&mut self) {
         self.journal = None;
         self.failed_journal = None;
     }
 
-    /// Takes the reads of the disk that the member has asked for and that may begin. A state is
-    /// read only when everything before it is durable.
+    /// Takes the disk reads that the member has requested and that can start now. A state is read
+    /// only after everything before it is durable.
     pub(crate) fn take_reads_due(&mut self) -> Vec<Read> {
         let has_more = self.has_more();
         let is_due = |read: &mut Read| !has_more || matches!(read, Read::Log { .. });
         self.reads_due.extract_if(.., is_due).collect()
     }
 
-    /// Takes the new address for clients, if a reconfiguration has brought one.
+    /// Takes the new client address, if a reconfiguration has changed it.
     pub(crate) fn take_client_address(&mut self) -> Option<Address> {
         self.client_address.take()
     }
 
-    /// Whether the member has asked for a snapshot since the last call.
+    /// Whether the member has requested a snapshot since the last call.
     pub(crate) fn take_snapshot_due(&mut self) -> bool {
         std::mem::take(&mut self.snapshot_due)
     }
@@ -340,8 +343,7 @@ impl Driver {
         self.perform();
     }
 
-    /// Performs everything that the member has returned. Records are only appended here; the round
-    /// commits them.
+    /// Performs all outputs of the member. Records are only appended here; the round commits them.
     fn perform(&mut self) {
         let mut outputs = std::mem::take(&mut self.outputs);
         let mut failure = None;
@@ -358,7 +360,7 @@ impl Driver {
                 | Output::BeginInstall { .. }
                 | Output::Install { .. }
                 | Output::Roll => {
-                    // A journal that is gone has failed, and the member knows that or learns it
+                    // A missing journal has failed, and the member already knows or is notified
                     // next.
                     if failure.is_none() {
                         failure = self.log(output).err();
@@ -385,7 +387,7 @@ impl Driver {
         }
     }
 
-    /// The member cannot go on, so the server has to be stopped.
+    /// Stops the server, because the member cannot continue.
     fn end(&mut self, reason: String) {
         tracing::error!(reason, "stopping: the member cannot go on");
         self.is_over = true;
@@ -394,8 +396,8 @@ impl Driver {
     }
 
     fn send_snapshot(&mut self, link: LinkId) {
-        // While this member does not serve, the ensemble may be waiting until the other has the
-        // snapshot.
+        // While this member is not serving, the ensemble may be waiting for the peer to receive the
+        // snapshot, so the transfer does not pause.
         let rests = self.member.status().is_some_and(|status| status.serving);
         let source = TreeSource::begin(&self.hub, rests);
         self.peers.send_source(link, Box::new(source));
@@ -463,10 +465,11 @@ impl Driver {
     }
 }
 
-/// The standing is published this often, at most, if no event asks for it.
+/// The minimum interval for publishing the member's status, unless an event triggers it.
 const PUBLISH_EVERY: Duration = Duration::from_millis(50);
-/// After a round that took longer, sessions get [`GRACE`]: clients' pings may lie unread.
+/// After a round that takes longer than this, sessions get [`GRACE`], because client pings may
+/// still be unread.
 const STALL: Duration = Duration::from_millis(500);
-/// Time after a long round in which no session expires.
+/// The period after a long round during which no session expires.
 const GRACE: Duration = Duration::from_secs(1);
 const DISK_FAILED: &str = "an earlier write has failed; a restart may help";

@@ -1,9 +1,9 @@
-//! Turns the configuration into that of the ensemble's engine. This is the only place where the
-//! server knows engines by name.
+//! Translates the server's configuration into the engine's. This is the only place where the server
+//! refers to engines by name.
 //!
-//! Where each engine keeps its data, and what it can do, is in one table
-//! ([`EngineKind::capabilities`]). A server refuses to start if its directories hold only the data
-//! of another engine: it would begin with an empty tree.
+//! One table ([`EngineKind::capabilities`]) defines where each engine stores its data and what it
+//! supports. A server refuses to start if its directories hold only another engine's data, because
+//! it would otherwise start with an empty tree.
 
 mod elected;
 mod paxos;
@@ -24,15 +24,15 @@ use storage::{DirLock, Dirs, Disk, LockError};
 /// Why an engine cannot run with this data or these members.
 #[derive(Debug, thiserror::Error)]
 pub enum EngineError {
-    /// The data in force is that of another engine.
+    /// The active data belongs to another engine.
     #[error(
         "{}: the data here is that of engine={found}: start with that, or stop here and move it \
          with `quorate migrate`", dir.display()
     )]
     OtherData {
-        /// The directory of its snapshots.
+        /// That engine's snapshot directory.
         dir: PathBuf,
-        /// The name of the engine to which it belongs.
+        /// The name of the engine that the data belongs to.
         found: &'static str,
     },
     /// `quorate recover` was interrupted.
@@ -41,18 +41,18 @@ pub enum EngineError {
     /// The engine cannot run with these members.
     #[error("the server lines make no configuration for this engine: {0}")]
     Members(#[from] replication::ConfigurationError),
-    /// So many members cannot decide.
+    /// The write quorum is not valid for these members.
     #[error("quorate.paxos.writeQuorum: {0}")]
     WriteQuorum(#[from] ::paxos::QuorumError),
-    /// This server is to join an ensemble, but no other server is listed.
+    /// This server is configured to join an ensemble, but no other server is listed.
     #[error("quorate.join=true, and without this server the server lines make no ensemble: {0}")]
     Alone(String),
-    /// It is not clear which engine's data is in force, or a directory cannot be read.
+    /// It is unclear which engine's data is active, or a directory cannot be read.
     #[error(transparent)]
     Data(#[from] MigrateError),
 }
 
-/// The channel on which a member that connects says who it is before it logs in.
+/// The channel on which a connecting member sends its id before it authenticates.
 pub(crate) fn names_first(engine: EngineKind) -> Option<Channel> {
     match engine {
         EngineKind::Zab => Some(::zab::ELECTION),
@@ -60,15 +60,15 @@ pub(crate) fn names_first(engine: EngineKind) -> Option<Channel> {
     }
 }
 
-/// The cluster and the member to which a journal belongs. It is written into the journal, so that a
-/// file from elsewhere is refused.
+/// The cluster and the member that a journal belongs to. The journal records this identity, so that
+/// a file from another server is rejected.
 pub(crate) fn identity(ensemble: &Ensemble) -> Identity {
     let mut bytes = [0; 16];
     bytes[..8].copy_from_slice(&cluster_id(&ensemble.engine.cluster).to_be_bytes());
     Identity { cluster: bytes, member: ensemble.me }
 }
 
-/// The member's directories, in which each engine has a place for its data.
+/// The member's directories, in which each engine has its own location for data.
 pub(crate) fn all_dirs(settings: &Settings) -> EngineDirs {
     EngineDirs { member: configured_dirs(&settings.config.storage) }
 }
@@ -77,7 +77,7 @@ fn configured_dirs(storage: &config::Storage) -> Dirs {
     Dirs { data: storage.data_dir.clone(), log: storage.data_log_dir.clone() }
 }
 
-/// Locks a server's directories for this process, and corrects their names in its configuration.
+/// Locks a server's directories for this process, and corrects their paths in its configuration.
 pub(crate) fn take_dirs(
     config: &mut config::Config,
     may_create: bool,
@@ -88,8 +88,8 @@ pub(crate) fn take_dirs(
     Ok(locks)
 }
 
-/// Refuses a start if the data of another engine is in force. A server alone uses the default
-/// engine's.
+/// Refuses to start if the active data belongs to another engine. A standalone server uses the
+/// default engine's data.
 pub(crate) fn check_data<D: Disk>(disk: &D, settings: &Settings) -> Result<(), EngineError> {
     let dirs = all_dirs(settings);
     if let Some(copy) = dirs.interrupted_recovery(disk).map_err(MigrateError::from)? {
@@ -118,7 +118,8 @@ pub(crate) fn config(settings: &Settings) -> Result<EngineConfig, EngineError> {
     })
 }
 
-/// Tells a member what its file says, so that it can compare that with the other members' files.
+/// Passes the settings of the configuration file to the member, so that it can compare them with
+/// those of the other members.
 pub(crate) fn set_file<S: Shared>(
     member: &mut Member<S>,
     settings: &Settings,
@@ -135,7 +136,7 @@ pub(crate) fn set_file<S: Shared>(
     }
 }
 
-/// Logs what a start has found in an engine's journal, in the words of its protocol.
+/// Logs what recovery found in an engine's journal, in the terms of its protocol.
 pub(crate) fn journal_was_read(engine: EngineKind, log: &broadcast::Log) {
     let entries = log.slots.len();
     match engine {
@@ -156,7 +157,7 @@ pub(crate) fn journal_was_read(engine: EngineKind, log: &broadcast::Log) {
 
 const JOURNAL_READ: &str = "journal read: what of it is decided, a leader tells";
 
-/// Turns a cluster's name into a number (FNV-1a), which differs for other names.
+/// Hashes a cluster name to a numeric id (FNV-1a).
 fn cluster_id(name: &str) -> u64 {
     name.bytes().fold(0xcbf2_9ce4_8422_2325, |hash, byte| {
         (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3)

@@ -1,11 +1,11 @@
-//! Facts about the process and its machine, for `envi` and the metrics.
+//! Information about the process and its host, for `envi` and the metrics.
 
 use four_letter_words::{Environment, java_arch};
 use rustix::process::{Resource, getrlimit, getuid};
 use std::fs;
 
-/// What `envi` shows. Memory stands where ZooKeeper shows Java's heap: the process's, and the
-/// machine's as the most that there can be. `version` is that of [`crate::Options`].
+/// The data for `envi`. Where ZooKeeper reports the Java heap, this reports the memory of the
+/// process, with the machine's memory as the maximum. `version` is the one in [`crate::Options`].
 #[must_use]
 pub fn environment(version: &str) -> Environment {
     let uname = rustix::system::uname();
@@ -29,12 +29,13 @@ pub fn environment(version: &str) -> Environment {
     }
 }
 
-/// Open file descriptors, and how many there may be; -1 where the system does not tell.
+/// The number of open file descriptors, and the limit; -1 for a value that the system does not
+/// report.
 #[must_use]
 pub fn file_descriptors() -> (i64, i64) {
     let number = |count: u64| i64::try_from(count).unwrap_or(i64::MAX);
-    // Since Linux 6.2 the directory's size is their number. Before that it is 0, and to count them
-    // takes milliseconds with many connections.
+    // Since Linux 6.2, the directory's size is the number of descriptors. On older kernels it is 0,
+    // and counting the entries takes milliseconds with many connections.
     let size = fs::metadata(DESCRIPTORS).map_or(0, |directory| directory.len());
     let count = || fs::read_dir(DESCRIPTORS).map_or(-1, |dir| number(dir.count() as u64));
     let open = if size > 0 { number(size) } else { count() };
@@ -43,14 +44,14 @@ pub fn file_descriptors() -> (i64, i64) {
 
 const DESCRIPTORS: &str = "/proc/self/fd";
 
-/// Bytes of memory that the process uses now, and the most that it ever used.
+/// The current and the peak resident memory of the process, in bytes.
 fn memory() -> (u64, u64) {
     let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
     let of = |key| kib(&status, key).unwrap_or(0) * 1024;
     (of("VmRSS:"), of("VmHWM:"))
 }
 
-/// A size in KiB from a text of `/proc`, which has a line for each key.
+/// Parses a size in KiB from a `/proc` file that has one line per key.
 pub(crate) fn kib(text: &str, key: &str) -> Option<u64> {
     let line = text.lines().find_map(|line| line.strip_prefix(key))?;
     line.trim().trim_end_matches("kB").trim().parse().ok()

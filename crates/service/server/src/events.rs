@@ -1,14 +1,14 @@
-//! Writes the events of the cores to the log, each with its level.
+//! Logs the events of the cores, each at its level.
 
 use crate::audit::write_audit;
 use crate::listener::Quiet;
 use std::net::SocketAddr;
 use trace::{Ensemble, Event, Level};
 
-/// Logs one event. Lines that operators search for in ZooKeeper's log have the same words here.
+/// Logs one event. Messages that operators search for in ZooKeeper's log keep the same wording.
 pub(crate) fn log(event: &Event) {
     if matches!(event, Event::SnapshotTaken { .. }) {
-        return; // `snapshots` has logged it, with how long it took
+        return; // `snapshots` has already logged it, with its duration
     }
     if let Event::Audit(record) = event {
         return write_audit(record);
@@ -26,14 +26,13 @@ pub(crate) fn notice((level, text): (Level, impl std::fmt::Display)) {
     }
 }
 
-/// Logs connections that were refused on the ports for other members, at most one a second:
-/// otherwise anyone who can reach those ports could fill the disk.
+/// Logs rejected connections on the peer ports, at most one per second. Otherwise any host that can
+/// reach those ports could fill the disk.
 #[derive(Debug, Default)]
 pub(crate) struct Refusals(Quiet);
 
 impl Refusals {
-    /// Logs the refusal of a connection from `remote`, with the number of those that were not
-    /// logged.
+    /// Logs the rejection of a connection from `remote`, with the number of suppressed messages.
     pub(crate) fn log(&mut self, event: &Event, remote: Option<SocketAddr>) {
         let Some(more) = self.0.speak() else { return };
         let remote = remote.map_or_else(|| "unknown".to_owned(), |remote| remote.to_string());

@@ -1,8 +1,9 @@
-//! A snapshot for somebody else: of one moment, although writes go on.
+//! Exports a point-in-time snapshot while writes continue.
 //!
-//! Snapshots of this server may hold later changes than their names say, because the log is replayed
-//! onto them. Somebody else does not have that log. So if anything was written meanwhile, the state
-//! is read again from the disk as it was at one position, and written once more.
+//! The server's own snapshots are fuzzy: they may contain changes after the zxid in their name,
+//! because the log is replayed on top of them. The recipient of an export does not have that log.
+//! So if anything was written during the snapshot, the state at one zxid is rebuilt from disk and
+//! written again.
 
 use crate::environment::kib;
 use crate::hub::Hub;
@@ -18,21 +19,21 @@ use std::path::Path;
 use std::sync::Arc;
 use storage::StdDisk;
 
-/// A snapshot as a file that is open, and whose name may be gone.
+/// A snapshot as an open file, which may already be unlinked.
 #[derive(Debug)]
 pub struct Snapshot {
-    /// The last transaction that it holds.
+    /// The last transaction in the snapshot.
     pub zxid: Zxid,
-    /// Its length in bytes.
+    /// The file's length in bytes.
     pub len: u64,
-    /// The file, at its beginning.
+    /// The file, positioned at its start.
     pub file: File,
 }
 
-/// Takes a snapshot into the data directory. Returns it for somebody else, as of one moment.
+/// Writes a snapshot to the data directory, and returns a point-in-time snapshot for export.
 ///
 /// # Errors
-/// If the disk fails, or there is no memory for a second tree.
+/// If the disk fails, or there is not enough memory for a second tree.
 pub(crate) fn snapshot(service: &Arc<Service>) -> Result<Snapshot, String> {
     let has_log = service.settings.engine().capabilities().store != Store::Journal;
     let mut last = Zxid::ZERO;
@@ -57,7 +58,7 @@ pub(crate) fn snapshot(service: &Arc<Service>) -> Result<Snapshot, String> {
     at(service, last)
 }
 
-/// Takes a snapshot into the data directory, for this server alone.
+/// Writes a snapshot to the data directory, for this server's own use.
 ///
 /// # Errors
 /// If the disk fails.
@@ -76,7 +77,7 @@ fn opened(dir: &Path, zxid: Zxid) -> io::Result<Snapshot> {
     Ok(Snapshot { zxid, len: file.metadata()?.len(), file })
 }
 
-/// Reads the state of a position that is in the log, and writes it as a snapshot.
+/// Rebuilds the state at `zxid`, which must be in the log, and writes it as a snapshot.
 fn at(service: &Service, zxid: Zxid) -> Result<Snapshot, String> {
     let settings = &service.settings;
     let (dirs, options) = (settings.dirs(), settings.recovery());
@@ -86,20 +87,20 @@ fn at(service: &Service, zxid: Zxid) -> Result<Snapshot, String> {
     let data_dir = &settings.config.storage.data_dir;
     let folder = Folder::named(data_dir, FOLDER).map_err(|error| error.to_string())?;
     let dir = folder.dirs().snapshots();
-    // As any snapshot, with rests that leave the disk to the log.
+    // Like any snapshot, this one pauses regularly to leave disk time for the log.
     let taken = snapshots::take(&Hub::new(tree), &StdDisk, &dir, settings.snapshot());
     let taken = taken.map_err(|(_, reason)| reason)?;
     opened(&dir, taken).map_err(|error| error.to_string())
 }
 
-/// Whether the machine has as much free memory as this process uses. The process holds little
-/// beside its tree.
+/// Whether the machine has as much free memory as this process uses, most of which is the tree.
 fn has_memory() -> bool {
     let of = |path: &str, key| kib(&fs::read_to_string(path).ok()?, key);
     let free = of("/proc/meminfo", "MemAvailable:");
     free.zip(of("/proc/self/status", "VmRSS:")).is_none_or(|(free, used)| free > used)
 }
 
-/// How often a moment without writes is looked for, if the engine's log cannot be read up to one.
+/// The number of attempts to take a snapshot without concurrent writes, for engines whose log
+/// cannot be replayed up to a given zxid.
 const QUIET_TRIALS: usize = 3;
 pub(crate) const FOLDER: &str = "quorate.snapshot";

@@ -1,7 +1,8 @@
-//! Gathers what four-letter words, admin commands and metrics show of the running service.
+//! Collects the state of the running service for four-letter words, admin commands and metrics.
 //!
-//! Every method copies what it needs and returns without a lock, so texts are made while the server
-//! goes on. What is asked for regularly walks over no nodes: metrics only read totals.
+//! Every method copies the data it needs and holds no lock when it returns, so formatting does not
+//! block the server. Data that is polled regularly requires no tree traversal: metrics read only
+//! totals.
 
 mod measured;
 mod member;
@@ -29,18 +30,18 @@ use std::time::SystemTime;
 use storage::Disk;
 use wire::OpCode;
 
-/// The answer to a word that the whitelist allows.
+/// The response to a word that the whitelist allows.
 pub(crate) fn answer(service: &Arc<Service>, word: Word, argument: &[u8]) -> String {
     four_letter_words::answer(word, argument, &mut Facts::of(service))
 }
 
-/// What a running server knows of itself. Its role is that of the moment when this was made;
-/// everything else is looked up when it is asked for.
+/// A view of a running server's state. The role is captured when the view is created; everything
+/// else is looked up on demand.
 #[allow(missing_debug_implementations)]
 pub struct Facts {
     service: Arc<Service>,
     standing: Option<Arc<Standing>>,
-    /// What the server is for clients; `None` while it serves none.
+    /// The server's role toward clients; `None` while it is not serving.
     mode: Option<Mode>,
 }
 
@@ -74,7 +75,7 @@ impl Facts {
         Some((newest.zxid, written))
     }
 
-    /// Commits that took longer than the limit for a warning.
+    /// The number of commits that exceeded the warning threshold.
     #[must_use]
     pub fn slow_syncs(&self) -> u64 {
         self.service.counters().slow_syncs
@@ -248,7 +249,7 @@ impl Facts {
         for entry in self.service.hub.table.all() {
             let state = entry.lock();
             let connection = &state.connection;
-            // Rounded up to the next tick, as the sessions' times are.
+            // Rounded up to the next tick, like session expiry times.
             let deadline = u128::from(connection.idle_deadline(sessionless).0);
             let rounded = (deadline / tick + 1) * tick;
             let at = base::Time(u64::try_from(rounded).unwrap_or(u64::MAX));
@@ -259,7 +260,7 @@ impl Facts {
         Buckets(buckets.into_iter().collect())
     }
 
-    /// The paths that each session watches for changes of data.
+    /// The paths on which each session has data watches.
     fn data_watches(&self) -> BTreeMap<SessionId, Vec<Arc<str>>> {
         let by_connection = lock(&self.service.hub.watches).data_by_connection();
         let session_of = |id: ConnectionId| {
@@ -274,8 +275,8 @@ impl Facts {
     }
 }
 
-/// The latency of a connection's requests in milliseconds, from the few figures that are kept of
-/// them.
+/// A connection's request latency in milliseconds, approximated from the few statistics that are
+/// kept.
 fn summary_of(stats: &Stats) -> Summary {
     let mut summary = Summary::default();
     let mut all = stats.reads;
@@ -319,7 +320,7 @@ fn absolute(path: &Path) -> String {
     std::path::absolute(path).unwrap_or_else(|_| path.to_owned()).display().to_string()
 }
 
-/// The bytes of a directory's files; 0 if it cannot be read.
+/// The total size of a directory's files in bytes; 0 if it cannot be read.
 fn size_of(dir: &Path) -> u64 {
     let entries = crate::StdDisk.list(dir).unwrap_or_default();
     entries.iter().map(|entry| entry.len).sum()

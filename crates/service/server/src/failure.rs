@@ -1,9 +1,10 @@
-//! Reports that a member cannot go on, and why, to the program that runs the server.
+//! Reports a fatal failure of the member to the program that runs the server.
 
 use std::sync::{Arc, OnceLock};
 use tokio::sync::Notify;
 
-/// Tells when a server has to be stopped because its member cannot go on. Copies share one state.
+/// Signals that a server must be stopped because its member cannot continue. Clones share one
+/// state.
 #[derive(Clone, Debug, Default)]
 pub struct Failure(Arc<Inner>);
 
@@ -14,13 +15,13 @@ struct Inner {
 }
 
 impl Failure {
-    /// Reports the failure. Only the first reason counts.
+    /// Reports the failure. Only the first reason is kept.
     pub(crate) fn come(&self, reason: String) {
         self.0.reason.get_or_init(|| reason);
         self.0.has_come.notify_waiters();
     }
 
-    /// Why the server has to be stopped; `None` while it need not.
+    /// Why the server must be stopped; `None` if it has not failed.
     pub(crate) fn reason(&self) -> Option<&str> {
         self.0.reason.get().map(String::as_str)
     }
@@ -30,8 +31,7 @@ impl Failure {
         self.0.reason.get().is_some()
     }
 
-    /// Waits until the server has to be stopped, and returns the reason. It works in any async
-    /// runtime.
+    /// Waits until the server must be stopped, and returns the reason. Works in any async runtime.
     pub async fn wait(&self) -> String {
         let has_come = self.0.has_come.notified();
         if let Some(reason) = self.0.reason.get() {

@@ -1,7 +1,7 @@
-//! Access to a running server from outside of it: for the admin server, health checks and metrics.
+//! External access to a running server, for the admin server, health checks and metrics.
 //!
-//! A [`Handle`] does not keep its server alive. What it does takes the locks of the service for
-//! moments only, and never waits for the disk unless its method says so.
+//! A [`Handle`] does not keep its server alive. Its methods hold the service's locks only briefly,
+//! and never wait for the disk unless their documentation says so.
 
 use crate::export::{self, Snapshot};
 use crate::facts::Facts;
@@ -22,38 +22,38 @@ pub struct Handle(Weak<Service>);
 /// Whether a server serves clients.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Health {
-    /// It serves them; the text says as what.
+    /// The server is serving clients. The text is its role.
     Serves(&'static str),
-    /// It runs, and does not serve them at present. The text says why.
+    /// The server is running but not serving clients. The text is the reason.
     Waits(String),
-    /// It has to be stopped, or was. The text says why.
+    /// The server must be stopped, or has stopped. The text is the reason.
     Failed(String),
 }
 
-/// Why somebody may not do something.
+/// Why a request is denied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Refusal {
-    /// The credentials prove nothing.
+    /// The credentials are invalid.
     NotAuthenticated,
-    /// The access list of `/` does not allow it.
+    /// The ACL of `/` does not allow the request.
     NotAuthorized,
 }
 
-/// Who asks, and how he proves it.
+/// A remote client and its credentials.
 #[derive(Clone, Copy, Debug)]
 pub struct Remote<'a> {
     /// The address that the request came from.
     pub address: IpAddr,
     /// An ACL scheme: `digest`, `ip` or `x509`.
     pub scheme: &'a str,
-    /// What the scheme wants: `user:password` for `digest`, nothing for the others.
+    /// The credentials for the scheme: `user:password` for `digest`, none for the others.
     pub credentials: Option<&'a str>,
-    /// The subject of the verified certificate of the connection.
+    /// The subject of the connection's verified client certificate.
     pub subject: Option<&'a str>,
 }
 
 impl Remote<'_> {
-    /// The identities that the request proves.
+    /// The identities that the request authenticates as.
     pub(crate) fn identities(&self, service: &Service) -> Result<Vec<Id>, Refusal> {
         let (auth, mut ids) = (&service.settings.keeper.auth, Vec::new());
         if let ("x509", Some(subject)) = (self.scheme, self.subject) {
@@ -70,7 +70,7 @@ impl Handle {
         Handle(Arc::downgrade(service))
     }
 
-    /// What the server knows of itself; `None` if it has stopped.
+    /// The server's state; `None` if it has stopped.
     #[must_use]
     pub fn facts(&self) -> Option<Facts> {
         self.0.upgrade().map(|service| Facts::of(&service))
@@ -97,11 +97,11 @@ impl Handle {
         }
     }
 
-    /// Checks that somebody may do everything with the node `/`. That is what ZooKeeper asks for
-    /// before it gives away, or replaces, the whole tree.
+    /// Checks that `remote` has all permissions on `/`. ZooKeeper requires the same before it
+    /// exports or replaces the whole tree.
     ///
     /// # Errors
-    /// If he may not, or has not proved who he is.
+    /// If the client is not authenticated, or lacks a permission.
     pub fn authorize(&self, remote: Remote<'_>) -> Result<(), Refusal> {
         let service = self.0.upgrade().ok_or(Refusal::NotAuthorized)?;
         let auth = &service.settings.keeper.auth;
@@ -112,49 +112,49 @@ impl Handle {
         if every { Ok(()) } else { Err(Refusal::NotAuthorized) }
     }
 
-    /// Takes a snapshot into the data directory, and returns it as a file of one moment. It waits
-    /// for the disk.
+    /// Writes a snapshot to the data directory, and returns a point-in-time snapshot file. Blocks
+    /// on the disk.
     ///
     /// # Errors
-    /// The reason, for the one who asked.
+    /// A message for the client that requested the snapshot.
     pub fn snapshot(&self) -> Result<Snapshot, String> {
         export::snapshot(&self.0.upgrade().ok_or(STOPPED)?)
     }
 
-    /// Takes a snapshot into the data directory. Returns its zxid and its length in bytes. It waits
-    /// for the disk.
+    /// Writes a snapshot to the data directory, and returns its zxid and its length in bytes.
+    /// Blocks on the disk.
     ///
     /// # Errors
-    /// The reason, for the one who asked.
+    /// A message for the client that requested the snapshot.
     pub fn checkpoint(&self) -> Result<(Zxid, u64), String> {
         export::checkpoint(&self.0.upgrade().ok_or(STOPPED)?)
     }
 
-    /// Brings a snapshot back for `remote`, who must be [authorized](Handle::authorize). It waits
-    /// for the source, for the disk and, in an ensemble, for the other members. Returns the zxid
-    /// from which the server goes on. Clients of a server alone have to connect again.
+    /// Restores a snapshot on behalf of `remote`, which must be [authorized](Handle::authorize).
+    /// Blocks on the source, the disk and, in an ensemble, the other members. Returns the zxid from
+    /// which the server continues. Clients of a standalone server have to reconnect.
     ///
     /// # Errors
-    /// [`RestoreError`]; it says if something has changed.
+    /// [`RestoreError`], which states whether anything has changed.
     pub fn restore(&self, source: &mut dyn Read, remote: Remote<'_>) -> Result<Zxid, RestoreError> {
         restore::restore(&self.0.upgrade().ok_or(RestoreError::Stopped)?, source, remote)
     }
 
-    /// Changes the counters, for what is counted outside of the server.
+    /// Updates the counters, for events that are counted outside the server.
     pub fn count(&self, act: impl FnOnce(&mut metrics::Counters)) {
         if let Some(service) = self.0.upgrade() {
             act(&mut lock(&service.limits.counters).metrics.counters);
         }
     }
 
-    /// Closes about so many percent of the clients' connections, which then go to other servers.
-    /// Returns how many.
+    /// Closes about `percent` percent of the client connections, so that those clients move to
+    /// other servers. Returns the number closed.
     #[must_use]
     pub fn shed(&self, percent: u8) -> usize {
         let Some(service) = self.0.upgrade() else { return 0 };
         let all = service.hub.table.all();
         let count = (all.len() * usize::from(percent.min(100))).div_ceil(100);
-        // Clients spread over the slots by chance, so a regular choice is fair.
+        // Clients are spread randomly over the slots, so choosing at regular intervals is fair.
         let chosen = (0..count).map(|at| &all[at * all.len() / count]);
         for entry in chosen {
             entry.lock().connection.close();

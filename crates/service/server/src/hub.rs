@@ -1,15 +1,15 @@
-//! What the member and the connections share: the tree, the watches and the table of connections.
+//! State shared by the member and the connections: the tree, the watches and the connection table.
 //!
-//! Every thread takes these locks in one order, or two threads could wait for each other for ever:
-//! the tree, the table, the watches, the hub's counters, one connection, its worker's counters, the
-//! inbox. There is one exception. A connection's task that reads the tree and has locked its own
-//! connection and its worker's counters may still lock the watches. That is safe because only a
-//! thread that has the tree for itself takes connections after the watches, and then no task is
-//! reading. Connections are woken after the tree was released.
+//! To avoid deadlock, every thread takes these locks in the same order: the tree, the table, the
+//! watches, the hub's counters, one connection, its worker's counters, the inbox. There is one
+//! exception. A connection task that holds the tree's read lock, its own connection and its
+//! worker's counters may still lock the watches. This is safe because only a thread with the tree's
+//! write lock locks connections after the watches, and no task is reading at that time. Connections
+//! are woken after the tree is unlocked.
 //!
 //! The tree's lock is sharded: a reader touches only the cache line of its own thread, and a writer
-//! all of them, once for each batch. The lock has 8 shards, so with more than 8 workers some share
-//! one. The member applies at most 256 transactions before it lets readers in again.
+//! touches all of them, once per batch. The lock has 8 shards, so with more than 8 workers some
+//! share a shard. The member applies at most 256 transactions before it lets readers in again.
 
 use crate::counters::Counters;
 use crate::published::Published;
@@ -27,9 +27,9 @@ pub(crate) struct Hub {
     tree: ShardedLock<Tree>,
     pub(crate) watches: Mutex<Watches>,
     pub(crate) table: Table,
-    /// What is counted when the member has answered.
+    /// Counters that are updated after the member has replied.
     pub(crate) counters: Mutex<Counters>,
-    /// Empty, and only kept because its memory can be used again. Only the member's driver uses it.
+    /// Empty, and kept only to reuse its allocation. Only the member's driver uses it.
     touched: Mutex<Vec<Arc<Entry>>>,
 }
 
@@ -44,17 +44,17 @@ impl Hub {
         }
     }
 
-    /// Locks the tree for reading, together with other readers.
+    /// Locks the tree for reading.
     pub(crate) fn tree(&self) -> ShardedLockReadGuard<'_, Tree> {
         must(self.tree.read())
     }
 
-    /// Takes all clients with a connection for heard at this time.
+    /// Marks all connected clients as active at `now`.
     pub(crate) fn hear_all(&self, now: Time) {
         self.table.entries().each(|entry| entry.lock().connection.hear(now));
     }
 
-    /// Wakes the connections that have new output, and counts what they did.
+    /// Wakes the connections that have new output, and counts their activity.
     fn wake(&self, mut touched: Vec<Arc<Entry>>) {
         let mut told: Vec<Arc<Worker>> = Vec::new();
         {
@@ -65,7 +65,7 @@ impl Hub {
                 told.extend(to_tell.map(Arc::clone));
             }
         }
-        // Only now, so that one signal makes a worker wake all of its connections.
+        // Signal only at the end, so that one signal makes a worker wake all of its connections.
         told.iter().for_each(|worker| worker.wakes.signal());
         touched.clear();
         *lock(&self.touched) = touched;

@@ -1,8 +1,9 @@
-//! The inbox: what all other threads have for the member until its driver takes it.
+//! The inbox: work that other threads queue for the member until its driver takes it.
 //!
-//! Requests and events wait here because a thread that brings some must not wait for the driver,
-//! which may be waiting for the disk. Guarantee: requests of one connection stay in their order,
-//! and so do the events of all links.
+//! Requests and events are queued because the submitting thread must not wait for the driver, which
+//! may be waiting for the disk.
+//!
+//! Guarantee: the requests of each connection stay in order, and so do the events of all links.
 
 use crate::peers::Fact;
 use crate::sync::lock;
@@ -10,32 +11,32 @@ use keeper::Submissions;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
-/// The queue in front of the member.
+/// The member's input queue.
 #[derive(Debug, Default)]
 pub(crate) struct Inbox {
     waiting: Mutex<Waiting>,
-    /// Whether `waiting` holds anything, so that threads can look without the lock. It may be true
-    /// in vain, but does not stay false while something waits.
+    /// Whether `waiting` holds anything, so that threads can check without the lock. It may be
+    /// spuriously true, but does not stay false while work is pending.
     is_pending: AtomicBool,
-    /// Requests that were submitted and are not answered: those in `waiting` and those that the
-    /// member has.
+    /// The number of submitted requests without a reply, whether they are in `waiting` or in the
+    /// member.
     outstanding: AtomicUsize,
 }
 
-/// What had gathered since the driver last looked.
+/// The work queued since the driver last emptied the inbox.
 #[derive(Debug, Default)]
 pub(crate) struct Waiting {
     pub(crate) submissions: Submissions,
-    /// Events of the links to other members, and answers to what the member asked of the disk.
+    /// Events of the links to other members, and results of the member's disk reads.
     pub(crate) facts: Vec<Fact>,
-    /// How a snapshot has ended.
+    /// The result of a snapshot.
     pub(crate) snapshot: Option<node::Input>,
-    /// Whether the member's deadline may have come.
+    /// Whether the member's deadline may have passed.
     pub(crate) timer: bool,
 }
 
 impl Inbox {
-    /// Adds a connection's requests. The caller must have the connection locked: otherwise another
+    /// Adds a connection's requests. The caller must hold the connection's lock. Otherwise another
     /// batch of the same session could overtake this one.
     pub(crate) fn submit(&self, submissions: &mut Submissions) {
         let mut waiting = lock(&self.waiting);
@@ -44,7 +45,7 @@ impl Inbox {
         self.is_pending.store(true, Ordering::SeqCst);
     }
 
-    /// Adds an event of a link, behind all that were added before.
+    /// Appends a link event.
     pub(crate) fn tell(&self, fact: Fact) {
         lock(&self.waiting).facts.push(fact);
         self.is_pending.store(true, Ordering::SeqCst);
@@ -56,18 +57,19 @@ impl Inbox {
         self.is_pending.store(true, Ordering::SeqCst);
     }
 
-    /// Notes that the member's deadline has come.
+    /// Records that the member's deadline has passed.
     pub(crate) fn timer_expired(&self) {
         lock(&self.waiting).timer = true;
         self.is_pending.store(true, Ordering::SeqCst);
     }
 
-    /// Whether there is something for the member.
+    /// Whether work is pending for the member.
     pub(crate) fn is_pending(&self) -> bool {
         self.is_pending.load(Ordering::SeqCst)
     }
 
-    /// Takes everything. The two empty lists are filled next, so that their memory is used again.
+    /// Takes all pending work. The two empty lists replace the current ones, so that their
+    /// allocations are reused.
     pub(crate) fn take(&self, spare: Submissions, facts: Vec<Fact>) -> Waiting {
         let spare = Waiting { submissions: spare, facts, ..Waiting::default() };
         let mut waiting = lock(&self.waiting);
@@ -75,13 +77,13 @@ impl Inbox {
         std::mem::replace(&mut *waiting, spare)
     }
 
-    /// Notes after a round how many requests the member has under way.
+    /// Records, after a round, how many requests the member has in flight.
     pub(crate) fn member_has(&self, outstanding: usize) {
         let waiting = lock(&self.waiting);
         self.outstanding.store(outstanding + waiting.submissions.len(), Ordering::Relaxed);
     }
 
-    /// Requests that were submitted and not answered.
+    /// The number of submitted requests without a reply.
     pub(crate) fn outstanding(&self) -> usize {
         self.outstanding.load(Ordering::Relaxed)
     }

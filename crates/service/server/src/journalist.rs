@@ -1,9 +1,9 @@
 //! The thread that drives the member while the disk is slow.
 //!
-//! A worker that drives the member waits for the disk in each round, and its connections wait with
-//! it. So when commits take long, this thread drives instead. The workers go on reading sockets,
-//! serving reads and answering four-letter words, and the writes that they collect meanwhile are
-//! the next round.
+//! A worker that drives the member waits for the disk in each round, which also blocks its
+//! connections. So when commits are slow, this thread drives instead. The workers continue to read
+//! sockets, serve reads and answer four-letter words, and the writes that they collect in the
+//! meantime form the next round.
 
 use crate::driver::Pace;
 use crate::service::Service;
@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::thread::{JoinHandle, Thread};
 
-/// What other threads need to wake this thread, and to end it.
+/// The handle that other threads use to wake and stop this thread.
 #[derive(Debug, Default)]
 pub(crate) struct Journalist {
     thread: OnceLock<Thread>,
@@ -20,17 +20,17 @@ pub(crate) struct Journalist {
 }
 
 impl Journalist {
-    /// Wakes the thread, because something waits for the member. Returns whether the thread runs:
-    /// if not, the caller has to drive the member.
+    /// Wakes the thread because work is pending for the member. Returns whether the thread is
+    /// running. If it is not, the caller must drive the member.
     pub(crate) fn wake(&self) -> bool {
-        // A wake-up that comes while the thread is busy is kept until it parks.
+        // A wakeup that arrives while the thread is busy is kept until it parks.
         self.thread.get().is_some_and(|thread| {
             thread.unpark();
             !self.is_ending.load(Ordering::SeqCst)
         })
     }
 
-    /// Ends the thread. From now on the workers drive the member again.
+    /// Stops the thread. From then on the workers drive the member again.
     pub(crate) fn end(&self) {
         self.is_ending.store(true, Ordering::SeqCst);
         self.wake();

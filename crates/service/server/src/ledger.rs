@@ -1,11 +1,12 @@
-//! The journal with its two helper threads: `log-space` prepares space ahead of the log, and
-//! `log-sync` syncs it while the member goes on.
+//! The journal with its two helper threads: `log-space` preallocates log space, and `log-sync`
+//! syncs the log while the member continues.
 //!
-//! Both exist because the disk takes long. A log file that has its space already is synced faster,
-//! and while there is more to prepare than to wait for, the service need not stand still during a
-//! sync. Invariant: a job is with its thread, or its result is on the way back, never both. Before
-//! the ledger is gone, both threads have ended and the journal's files are closed, so nothing
-//! writes to them later.
+//! Both threads hide disk latency. A preallocated log file syncs faster, and while there are more
+//! requests to prepare, the service does not have to stall during a sync.
+//!
+//! Invariant: a job is either with its thread or its result is on the way back, never both.
+//! Dropping the ledger joins both threads and closes the journal's files, so nothing writes to them
+//! afterwards.
 
 use node::{Chore, ChoreDone, Output, Progress, Recorder, SnapshotOptions};
 use std::io;
@@ -22,20 +23,20 @@ pub(crate) trait Ledger: Send {
     fn install(&mut self, tree: &Tree, options: SnapshotOptions) -> Result<(), Error>;
     /// As [`Recorder::commit`].
     fn commit(&mut self) -> Result<Progress, Error>;
-    /// Begins a commit on the sync thread. `Idle` means that its end comes by
-    /// [`Ledger::end_commit`].
+    /// Starts a commit on the sync thread. `Idle` means that [`Ledger::end_commit`] returns the
+    /// result.
     fn begin_commit(&mut self) -> Result<Progress, Error>;
-    /// Ends a commit that was begun. `Idle` means that the sync goes on, and that `waits` is `No`.
+    /// Finishes a started commit. `Idle` means that the sync is still running and `waits` is `No`.
     fn end_commit(&mut self, waits: Waits) -> Result<Progress, Error>;
-    /// Whether a commit was begun and has not ended.
+    /// Whether a commit is in progress.
     fn is_syncing(&self) -> bool;
     /// Whether there is something to commit.
     fn is_dirty(&self) -> bool;
-    /// Size of the current file in bytes, for the log.
+    /// The size of the current file in bytes, for log messages.
     fn file_size(&self) -> u64;
 }
 
-/// Whether [`Ledger::end_commit`] waits until the sync has ended, or only looks whether it has.
+/// Whether [`Ledger::end_commit`] blocks until the sync has finished, or only polls.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Waits {
     Yes,
@@ -47,15 +48,14 @@ pub(crate) struct DiskLedger<D: Disk> {
     journal: Recorder<D>,
     chores: Helper<Chore<D>, ChoreDone<D::File>>,
     syncs: Helper<SyncJob<D::File>, SyncDone<D::File>>,
-    /// The error of a job that has ended the journal. The next commit returns it.
+    /// The error of a background job that was fatal for the journal. The next commit returns it.
     chore_error: Option<Error>,
-    /// Whether commits wait because the process or the system has no file descriptor left. It keeps
-    /// that from being logged each time.
+    /// Whether commits are waiting because the process or the system is out of file descriptors.
+    /// Prevents logging this on every attempt.
     lacks_files: bool,
 }
 
-/// A thread that does one job after the other. After each it wakes the thread that has given the job,
-/// which may be parked until then.
+/// A thread that runs jobs sequentially. After each job it unparks the thread that submitted it.
 struct Helper<J, R> {
     jobs: Option<Sender<(J, Thread)>>,
     results: Receiver<R>,
@@ -69,7 +69,7 @@ impl<J: Send + 'static, R: Send + 'static> Helper<J, R> {
         let thread = std::thread::Builder::new().name(name.to_owned()).spawn(move || {
             for (job, asker) in to_do {
                 if done.send(act(job)).is_err() {
-                    return; // the ledger is gone
+                    return; // the ledger was dropped
                 }
                 asker.unpark();
             }
@@ -79,7 +79,7 @@ impl<J: Send + 'static, R: Send + 'static> Helper<J, R> {
 }
 
 impl<J, R> Helper<J, R> {
-    /// Gives the thread a job. Returns the job if the thread is gone.
+    /// Submits a job. Returns the job if the thread has exited.
     fn give(&mut self, job: J) -> Result<(), J> {
         let Some(jobs) = &self.jobs else { return Err(job) };
         jobs.send((job, std::thread::current())).map_err(|back| {
@@ -104,7 +104,7 @@ where
     /// Starts the helper threads for `journal`, whose files are on `disk`.
     ///
     /// # Errors
-    /// If the system gives no thread.
+    /// If a thread cannot be spawned.
     pub(crate) fn start(disk: D, journal: Recorder<D>) -> io::Result<DiskLedger<D>> {
         let chores = Helper::start("log-space", move |chore: Chore<D>| chore.perform(&disk))?;
         let syncs = Helper::start("log-sync", SyncJob::perform)?;
@@ -116,13 +116,13 @@ where
 }
 
 impl<D: Disk> DiskLedger<D> {
-    /// Takes the results of the space thread, and gives it the next job.
+    /// Collects the results of the `log-space` thread, and submits its next job.
     fn look_ahead(&mut self) {
         self.take_results();
         if self.chores.jobs.is_some()
             && let Some(chore) = self.journal.next_chore()
         {
-            // Without the thread, the log grows with each write, which is only slower.
+            // Without the thread, the log grows with each write, which is slower but correct.
             let _ = self.chores.give(chore);
         }
     }
@@ -142,17 +142,17 @@ impl<D: Disk> DiskLedger<D> {
         }
     }
 
-    /// Waits for a file that is being prepared, if the log needs it now. To make another one would
-    /// take as long, and its space twice.
+    /// Waits for a file that is being preallocated, if the log needs it now. Creating another file
+    /// would take just as long, and use twice the space.
     fn await_space(&mut self) {
         while self.journal.awaits_space() {
-            let Ok(done) = self.chores.results.recv() else { return }; // the thread is gone
+            let Ok(done) = self.chores.results.recv() else { return }; // the thread has exited
             self.took(done);
         }
     }
 
-    /// Turns the lack of a file descriptor into "nothing is durable yet". The disk has not failed:
-    /// the records stay where they are, and a later commit takes them.
+    /// Maps a shortage of file descriptors to "nothing is durable yet". The disk has not failed:
+    /// the records are kept, and a later commit writes them.
     fn told(&mut self, result: Result<Progress, Error>) -> Result<Progress, Error> {
         match result {
             Err(error) if error.may_pass() => {
@@ -213,7 +213,7 @@ where
         };
         match self.syncs.give(job) {
             Ok(()) => Ok(Progress::Idle),
-            Err(job) => self.ended(job.perform()), // the thread is gone: this one does it
+            Err(job) => self.ended(job.perform()), // the thread has exited: sync inline
         }
     }
 
@@ -248,7 +248,7 @@ impl<D: Disk> Drop for DiskLedger<D> {
         self.chores.end();
         self.take_results();
         while let Ok(done) = self.syncs.results.try_recv() {
-            let _ = self.journal.end_sync(done); // what failed is not synced again below
+            let _ = self.journal.end_sync(done); // so a failed sync is not retried below
         }
         if let Err(error) = self.journal.close() {
             tracing::debug!(%error, "the next start gives back what was reserved and not used");

@@ -1,12 +1,17 @@
-//! The running server: sockets, threads, files, clocks and logs around the cores.
+//! The running server: sockets, threads, files, clocks and logging around the cores.
 //!
 //! [`Server::start`] recovers the data directory, binds the port and starts the worker threads.
-//! Each worker runs the connections of some clients. The member is driven by one thread at a time,
-//! usually by the worker whose connection has just brought a request (module `driver`). No other
+//! Each worker runs a share of the client connections. One thread at a time drives the member,
+//! usually the worker whose connection has just received a request (module `driver`). No other
 //! crate does I/O for the service.
 //!
-//! Guarantee: a client learns of a change only when that is on this server's disk, and no client
-//! can take more memory, files or connections than the limits allow.
+//! # Invariants
+//!
+//! - A client sees a change only after it is on this server's disk.
+//! - No client can use more memory, files or connections than the limits allow.
+//! - No thread holds a lock while it waits for a socket.
+//! - This crate makes no protocol or service decisions. The cores make them, and this crate
+//!   performs their outputs.
 
 mod audit;
 mod check;

@@ -1,5 +1,5 @@
-//! The limits that protect the server from its clients: how many connections there may be, how fast
-//! new sessions come, and how much memory large requests may take together.
+//! The limits that protect the server from its clients: the number of connections, the rate of new
+//! sessions, and the total memory of large requests.
 
 use crate::clock::Clock;
 use crate::counters::Counters;
@@ -13,36 +13,36 @@ use std::net::IpAddr;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
-/// The limits, and how much of them is used.
+/// The limits and their current usage.
 #[derive(Debug)]
 pub(crate) struct Limits {
-    /// The most connections from one address (`maxClientCnxns`); `None` for no limit.
+    /// The maximum number of connections per address (`maxClientCnxns`); `None` for no limit.
     per_address_max: Option<u32>,
-    /// The most connections in all: see [`connections_max`].
+    /// The maximum total number of connections: see [`connections_max`].
     connections_max: Option<u32>,
-    /// A request with more bytes counts as large; `None` if none does.
+    /// The size in bytes above which a request counts as large; `None` if no request does.
     large_threshold: Option<usize>,
-    /// The most bytes of all large requests under way.
+    /// The maximum total size of large requests in flight, in bytes.
     large_max: u64,
     by_address: Mutex<BTreeMap<IpAddr, u32>>,
     open: AtomicUsize,
     large: AtomicU64,
     throttle: Mutex<ConnectThrottle>,
-    /// What is counted by threads that are no workers, or before a connection has one.
+    /// Counters for threads other than workers, and for connections that have no worker yet.
     pub(crate) counters: Mutex<Counters>,
 }
 
 /// Why a connection is closed as soon as it is accepted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Refusal {
-    /// There are too many from its address. This is the limit.
+    /// Too many connections from the client's address. Holds the limit.
     PerAddress(u32),
-    /// There are too many in all. This is the limit.
+    /// Too many connections in total. Holds the limit.
     Total(u32),
 }
 
 impl Limits {
-    /// The limits of a server with so many workers.
+    /// Creates the limits for a server with `workers` workers.
     pub(crate) fn new(settings: &Settings, workers: usize, clock: Clock, rng: Rng) -> Limits {
         let limits = &settings.config.limits;
         Limits {
@@ -62,8 +62,8 @@ impl Limits {
         }
     }
 
-    /// Counts a new connection, unless that would exceed a limit. The caller has to
-    /// [`Limits::leave`] for each connection that was let in.
+    /// Counts a new connection, unless that would exceed a limit. The caller must call
+    /// [`Limits::leave`] for each admitted connection.
     pub(crate) fn enter(&self, address: IpAddr) -> Result<(), Refusal> {
         let mut by_address = lock(&self.by_address);
         let open = self.open.load(Ordering::Relaxed);
@@ -83,7 +83,7 @@ impl Limits {
         Ok(())
     }
 
-    /// Counts a connection no more.
+    /// Stops counting a connection.
     pub(crate) fn leave(&self, address: IpAddr) {
         let mut by_address = lock(&self.by_address);
         self.open.fetch_sub(1, Ordering::Relaxed);
@@ -95,16 +95,16 @@ impl Limits {
         }
     }
 
-    /// How many connections there are.
+    /// The number of open connections.
     pub(crate) fn open(&self) -> usize {
         self.open.load(Ordering::Relaxed)
     }
 
-    /// Admits a request of `size` bytes. Returns how many of them count as large, which the caller
-    /// has to give back by [`Limits::large_done`].
+    /// Admits a request of `size` bytes. Returns the number of bytes counted as large, which the
+    /// caller must release with [`Limits::large_done`].
     ///
     /// # Errors
-    /// The large requests under way leave no room for it.
+    /// If the request would exceed the limit for large requests in flight.
     pub(crate) fn admit_large(&self, size: usize) -> Result<u64, ()> {
         if self.large_threshold.is_none_or(|threshold| size <= threshold) {
             return Ok(0);
@@ -118,7 +118,7 @@ impl Limits {
         Ok(size)
     }
 
-    /// Gives back the bytes of large requests that are answered.
+    /// Releases the bytes of completed large requests.
     pub(crate) fn large_done(&self, size: u64) {
         if size > 0 {
             self.large.fetch_sub(size, Ordering::Relaxed);
@@ -136,8 +136,8 @@ impl Limits {
     }
 }
 
-/// The configured limit, or what the limit of open files leaves if that is less. Otherwise a flood
-/// of connections could take the files that the journal and snapshots need.
+/// The configured connection limit, capped by what the open file limit allows. Otherwise a flood of
+/// connections could use up the file descriptors that the journal and snapshots need.
 fn connections_max(configured: Option<u32>, files: Option<u64>, workers: usize) -> Option<u32> {
     let room = files.map(|files| {
         let left = files.saturating_sub(FILES_PER_WORKER * workers as u64);
@@ -147,9 +147,10 @@ fn connections_max(configured: Option<u32>, files: Option<u64>, workers: usize) 
     configured.into_iter().chain(room).min()
 }
 
-/// Files for everything but connections and workers: logs, snapshots, listener, links, words.
+/// File descriptors reserved for everything except connections and workers: logs, snapshots,
+/// listener, links, four-letter words.
 const FILES_RESERVED: u64 = 64;
-/// Files that a worker's runtime has open: its queues of events, and what wakes it.
+/// File descriptors that a worker's runtime holds: its event queues and its waker.
 const FILES_PER_WORKER: u64 = 4;
 
 #[cfg(test)]
@@ -162,7 +163,7 @@ mod tests {
         assert_eq!(connections_max(Some(100), Some(1024), 2), Some(100));
         assert_eq!(connections_max(None, Some(1024), 2), Some(1024 - 8 - 64));
         assert_eq!(connections_max(None, Some(256), 24), Some(256 - 96 - 64));
-        // Of few files both have half.
+        // With few descriptors, connections and the reserve get half each.
         assert_eq!(connections_max(None, Some(128), 24), Some(16));
         assert_eq!(connections_max(None, Some(64), 24), Some(0));
     }

@@ -1,9 +1,9 @@
-//! Accepts connections on the workers' own threads, and deals them out to the workers.
+//! Accepts connections on the worker threads, and distributes them among the workers.
 //!
-//! A connection goes to the worker that has the fewest. Usually that is the one that accepts it,
-//! and then no other thread has to be woken. Two workers accept, so that clients can connect while
-//! one of them waits for the disk; with more of them, each new connection would wake threads in
-//! vain.
+//! A connection goes to the worker with the fewest connections. That is usually the accepting
+//! worker, in which case no other thread has to be woken. Two workers accept, so that clients can
+//! connect while one of them waits for the disk. With more acceptors, each new connection would
+//! wake threads needlessly.
 
 use crate::limits::Refusal;
 use crate::service::{Seat, Service};
@@ -20,20 +20,20 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::watch::{self, Receiver};
 
-/// An accepted connection on its way to another worker.
+/// An accepted connection that is being handed to another worker.
 pub(crate) struct Dealt {
     pub(crate) stream: net::TcpStream,
     /// The client's address.
     pub(crate) remote: SocketAddr,
-    /// Counts it for the worker that it goes to.
+    /// Counts the connection toward the worker that receives it.
     pub(crate) seat: Seat,
     pub(crate) speaks: Speaks,
 }
 
-/// A port for clients.
+/// A client port.
 pub(crate) struct Port {
     pub(crate) speaks: Speaks,
-    /// The socket on which they are accepted. A reconfiguration may replace it.
+    /// The listening socket. A reconfiguration may replace it.
     pub(crate) socket: watch::Sender<Arc<net::TcpListener>>,
 }
 
@@ -42,12 +42,12 @@ impl Port {
         Port { speaks, socket: watch::Sender::new(Arc::new(listener)) }
     }
 
-    /// Refuses the connections that wait to be accepted, and all others.
+    /// Refuses all further connections, including those in the backlog.
     pub(crate) fn shut_down(&self) {
         shut_down(&self.socket.borrow());
     }
 
-    /// Goes on with another socket.
+    /// Switches to another listening socket.
     pub(crate) fn move_to(&self, listener: net::TcpListener) {
         shut_down(&self.socket.send_replace(Arc::new(listener)));
     }
@@ -59,7 +59,7 @@ fn shut_down(listener: &net::TcpListener) {
     }
 }
 
-/// Opens the port for clients. They can connect from now on, and are served once an [`Acceptor`]
+/// Binds the client port. Clients can connect from now on, and are served once an [`Acceptor`]
 /// runs.
 pub(crate) fn bind(listen: &Listen) -> io::Result<net::TcpListener> {
     let backlog =
@@ -79,8 +79,8 @@ pub(crate) fn bind(listen: &Listen) -> io::Result<net::TcpListener> {
     Err(last)
 }
 
-/// The addresses that a host's name has at the moment, IPv4 first, as in Java: a name with both
-/// kinds is usually reached and listened to there. The system's look-up blocks the thread.
+/// Resolves a host name, with IPv4 addresses first as in Java: a host with both families is usually
+/// reached and bound over IPv4. The system resolver blocks the thread.
 pub(crate) fn look_up(host: impl ToSocketAddrs) -> io::Result<Vec<SocketAddr>> {
     let mut found: Vec<SocketAddr> = host.to_socket_addrs()?.collect();
     found.sort_by_key(SocketAddr::is_ipv6);
@@ -88,9 +88,9 @@ pub(crate) fn look_up(host: impl ToSocketAddrs) -> io::Result<Vec<SocketAddr>> {
     Ok(found)
 }
 
-/// Listens on one address. `0.0.0.0` stands for every address of this machine, also those of IPv6,
-/// as it does in Java: an operator who writes it, or gives no address, wants the server to be
-/// reached from everywhere.
+/// Listens on one address. As in Java, `0.0.0.0` means every address of this machine, including
+/// IPv6 addresses: an operator who configures it, or no address, wants the server to be reachable
+/// from everywhere.
 pub(crate) fn bind_to(
     address: SocketAddr,
     backlog: i32,
@@ -101,7 +101,7 @@ pub(crate) fn bind_to(
     }
     let all = |ip: IpAddr| open(SocketAddr::new(ip, address.port()), backlog, keepalive);
     match all(Ipv6Addr::UNSPECIFIED.into()) {
-        // The kernel has no IPv6.
+        // The kernel has no IPv6 support.
         Err(error) if error.kind() != io::ErrorKind::AddrInUse => all(Ipv4Addr::UNSPECIFIED.into()),
         result => result,
     }
@@ -110,7 +110,7 @@ pub(crate) fn bind_to(
 fn open(address: SocketAddr, backlog: i32, keepalive: bool) -> io::Result<net::TcpListener> {
     let socket = Socket::new(Domain::for_address(address), Type::STREAM, Some(Protocol::TCP))?;
     if address.ip() == IpAddr::V6(Ipv6Addr::UNSPECIFIED) {
-        socket.set_only_v6(false)?; // the system's default may be another
+        socket.set_only_v6(false)?; // the system default may differ
     }
     socket.set_reuse_address(true)?;
     // Accepted sockets inherit these two options, which saves a system call for each.
@@ -124,13 +124,13 @@ fn open(address: SocketAddr, backlog: i32, keepalive: bool) -> io::Result<net::T
     Ok(socket.into())
 }
 
-/// The client's address. A socket for both families shows IPv4 addresses as IPv6; clients are named
-/// and limited by their IPv4 address if they have one.
+/// The client's address in canonical form. A dual-stack socket reports IPv4 addresses as IPv6, but
+/// clients are identified and limited by their IPv4 address if they have one.
 pub(crate) fn canonical(remote: SocketAddr) -> SocketAddr {
     SocketAddr::new(remote.ip().to_canonical(), remote.port())
 }
 
-/// The address as ZooKeeper's log shows it, with `0.0.0.0` for the whole machine.
+/// The address as ZooKeeper's log shows it, with `0.0.0.0` for the wildcard address.
 pub(crate) fn shown(address: SocketAddr) -> String {
     if address.ip() == IpAddr::V6(Ipv6Addr::UNSPECIFIED) {
         return format!("/0.0.0.0:{}", address.port());
@@ -138,14 +138,14 @@ pub(crate) fn shown(address: SocketAddr) -> String {
     format!("/{address}")
 }
 
-/// Accepts on the thread of one worker.
+/// Accepts connections on one worker's thread.
 pub(crate) struct Acceptor {
     service: Arc<Service>,
     speaks: Speaks,
     /// The worker's number.
     number: usize,
     listener: TcpListener,
-    /// Gives the new listener after a reconfiguration has moved it.
+    /// Receives the new listener after a reconfiguration has changed the address.
     moves: Receiver<Arc<net::TcpListener>>,
     /// The channel to each worker.
     to: Vec<UnboundedSender<Dealt>>,
@@ -154,12 +154,12 @@ pub(crate) struct Acceptor {
 }
 
 impl Acceptor {
-    /// Whether the worker of that number accepts.
+    /// Whether worker `number` accepts connections.
     pub(crate) fn is_for(number: usize) -> bool {
         number < ACCEPTORS
     }
 
-    /// Makes the acceptor of that worker. The caller must have entered the worker's runtime.
+    /// Creates the acceptor of worker `number`. The caller must have entered the worker's runtime.
     pub(crate) fn new(
         service: &Arc<Service>,
         port: &Port,
@@ -187,7 +187,7 @@ impl Acceptor {
             if self.service.is_stopping() {
                 return;
             }
-            // The old listener was shut down, because clients are served at another address now.
+            // The old listener was shut down because the client address has changed.
             if accepted.is_err() && self.moves.has_changed().unwrap_or(false) {
                 self.follow();
                 continue;
@@ -204,7 +204,7 @@ impl Acceptor {
         }
     }
 
-    /// Goes on with the listener at the new address.
+    /// Switches to the listener at the new address.
     fn follow(&mut self) {
         let listener = self.moves.borrow_and_update().try_clone();
         match listener.and_then(TcpListener::from_std) {
@@ -226,7 +226,7 @@ impl Acceptor {
             return threads::take_in(service, seat, stream, remote, speaks);
         }
         let is_sent = stream.into_std().is_ok_and(|stream| {
-            // A worker that is gone takes no more: the server is stopping.
+            // The send fails only if the worker has exited, so the server is stopping.
             to[number].send(Dealt { stream, remote, seat, speaks }).is_ok()
         });
         if !is_sent {
@@ -252,8 +252,8 @@ fn admit(service: &Service, remote: SocketAddr, log: &mut Quiet) -> bool {
     false
 }
 
-/// Without file descriptors or memory the connection stays in the system's queue. To try again at
-/// once would only burn a core, so this waits a little.
+/// When file descriptors or memory run out, the connection stays in the backlog. Retrying
+/// immediately would only spin, so this backs off briefly.
 async fn accept_failed(error: &io::Error, log: &mut Quiet) {
     match Errno::from_io_error(error) {
         Some(Errno::INTR | Errno::CONNABORTED | Errno::PROTO) => {}
@@ -276,7 +276,7 @@ async fn accept_failed(error: &io::Error, log: &mut Quiet) {
     }
 }
 
-/// Keeps a log line that clients can provoke from filling the disk.
+/// Rate-limits a log message that clients can trigger, so that it cannot fill the disk.
 #[derive(Debug, Default)]
 pub(crate) struct Quiet {
     last: Option<Instant>,
@@ -284,7 +284,7 @@ pub(crate) struct Quiet {
 }
 
 impl Quiet {
-    /// Whether to log now; if so, how many lines were left out before.
+    /// Whether to log now. If so, returns the number of messages suppressed since the last one.
     pub(crate) fn speak(&mut self) -> Option<u64> {
         if self.last.is_some_and(|last| last.elapsed() < QUIET) {
             self.more += 1;
@@ -295,17 +295,17 @@ impl Quiet {
     }
 }
 
-/// How uneven the workers may be. A worker keeps what it accepts while it has at most an eighth
-/// more connections than the least busy one: to bring a connection to another thread costs more
-/// than such a difference.
+/// The tolerated imbalance between workers. A worker keeps a connection that it accepts while it
+/// has at most an eighth more connections than the least busy worker, because a handoff to another
+/// thread costs more than such a difference.
 const UNEVEN: usize = 8;
-/// The number of workers that accept: see the top of this file.
+/// The number of workers that accept connections: see the module documentation.
 const ACCEPTORS: usize = 2;
-/// Connections that may wait to be accepted, if the configuration does not say.
+/// The default listen backlog.
 const BACKLOG: i32 = 1024;
-/// Time before the next try after an error that will not pass at once.
+/// The delay before a retry after an error that does not clear immediately.
 const BACK_OFF: Duration = Duration::from_millis(100);
-/// The shortest time between two log lines of the same kind.
+/// The minimum interval between two log messages of the same kind.
 const QUIET: Duration = Duration::from_secs(1);
 
 #[cfg(test)]

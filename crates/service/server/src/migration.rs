@@ -1,5 +1,5 @@
-//! Works on a stopped server's data, for `quorate migrate` and `quorate recover`. The crate
-//! `migration` does the work; this module finds the directories and locks them.
+//! Operations on a stopped server's data, for `quorate migrate` and `quorate recover`.
+//! [`node::migration`] does the work; this module finds the directories and locks them.
 
 use crate::StartError;
 use crate::clock::Clock;
@@ -12,19 +12,19 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use storage::{DirLock, Dirs, Disk, LockError, StdDisk};
 
-/// Why the data was not moved.
+/// Why the data was not migrated.
 #[derive(Debug, thiserror::Error)]
 pub enum MigrationError {
-    /// The server runs, or its directory cannot be used.
+    /// The server is running, or its directory cannot be used.
     #[error(transparent)]
     DataDir(#[from] LockError),
-    /// The configuration is that of a server alone.
+    /// The configuration is for a standalone server.
     #[error(
         "a server that runs alone has neither an engine nor a quorum: give it a server line, a myid and \
          standaloneEnabled=false"
     )]
     Alone,
-    /// ZAB takes its members from the file, which lists more voters than this one.
+    /// ZAB takes its membership from the file, which lists other voters besides this server.
     #[error(
         "over ZAB the server lines say who votes: remove all but this server's, as a participant, \
          set standaloneEnabled=false, and run this again"
@@ -33,13 +33,13 @@ pub enum MigrationError {
     /// The configuration that the member keeps in its data directory cannot be used.
     #[error(transparent)]
     Configuration(Box<StartError>),
-    /// The data does not allow the move, or the disk failed.
+    /// The data does not allow the migration, or the disk failed.
     #[error("{0}")]
     Data(#[from] MigrateError),
 }
 
 impl MigrationError {
-    /// The exit code of the process, as of `quorate serve`.
+    /// The process exit code, with the same meanings as for `quorate serve`.
     #[must_use]
     pub fn exit_code(&self) -> u8 {
         match self {
@@ -53,7 +53,8 @@ impl MigrationError {
     }
 }
 
-/// A stopped server. It cannot be started while this lives, because its directories are locked.
+/// A stopped server. It cannot be started while this value exists, because its directories are
+/// locked.
 #[allow(missing_debug_implementations)]
 pub struct Stopped {
     migration: Migration,
@@ -65,7 +66,7 @@ impl Stopped {
     /// Locks the directories of a server.
     ///
     /// # Errors
-    /// If the server runs, or is no member of an ensemble.
+    /// If the server is running, or is not a member of an ensemble.
     pub fn take(mut config: Config) -> Result<Stopped, MigrationError> {
         let locks = engine::take_dirs(&mut config, false)?;
         let engine = config.ensemble.as_ref().map_or(EngineKind::Zab, |it| it.engine.kind);
@@ -76,7 +77,7 @@ impl Stopped {
     /// Reads the data from which a new ensemble would start. Writes nothing.
     ///
     /// # Errors
-    /// If there is no data, or something is wrong with it.
+    /// If the data is missing or invalid.
     pub fn survivor(&self) -> Result<Survivor, MigrationError> {
         Ok(self.migration.survivor(&StdDisk, self.engine)?)
     }
@@ -84,7 +85,7 @@ impl Stopped {
     /// Checks that this server would be the only voter after [`Stopped::start_anew`].
     ///
     /// # Errors
-    /// If its file must be edited first.
+    /// If its configuration file must be edited first.
     pub fn check_recoverable(&self) -> Result<(), MigrationError> {
         let is_alone = self.migration.initial.voters().eq([self.migration.me.0.cast_signed()]);
         if is_alone || self.engine != EngineKind::Zab {
@@ -94,35 +95,36 @@ impl Stopped {
         }
     }
 
-    /// Makes this server the only voter of a new ensemble. Returns where the old data is now.
+    /// Makes this server the only voter of a new ensemble. Returns the paths to which the old data
+    /// was moved.
     ///
     /// # Errors
-    /// If the disk fails; it can then be done again.
+    /// If the disk fails. The call can then be retried.
     pub fn start_anew(&self, survivor: Survivor) -> Result<Vec<PathBuf>, MigrationError> {
         let rng = crate::server::seed();
         let random =
             rng.map_err(|error| MigrationError::Configuration(Box::new(error)))?.next_u64();
         let set_aside =
             self.migration.start_anew(&StdDisk, survivor, random, Clock::start().wall())?;
-        // Only empty directories and marks are left there, which do no harm.
+        // Only empty directories and marker files remain there, so a failure is harmless.
         let _ = std::fs::remove_dir_all(self.migration.dirs.recovery_copy().member.data);
         Ok(set_aside)
     }
 
-    /// Reads which engine's data is in force and how far it is. Writes nothing.
+    /// Reads which engine's data is active, and its position. Writes nothing.
     ///
     /// # Errors
-    /// If there is no data, or something is wrong with it.
+    /// If the data is missing or invalid.
     pub fn check(&self) -> Result<Standing, MigrationError> {
         Ok(self.migration.check(&StdDisk)?)
     }
 
-    /// Moves data to the engine `to`: this server's own, or with `from_data` that in a copy of
+    /// Migrates data to the engine `to`: this server's own data or, with `from_data`, a copy of
     /// another server's `dataDir`.
     ///
     /// # Errors
-    /// If the data does not allow it, or the disk fails. After an error of the disk it can be
-    /// called again.
+    /// If the data does not allow the migration, or the disk fails. After a disk error the call can
+    /// be retried.
     pub fn migrate(
         &self,
         to: EngineKind,

@@ -1,7 +1,8 @@
-//! Asks the oracle of an ensemble with two voters (`oraclePath`), on a thread of its own.
+//! Polls the oracle of an ensemble with two voters (`oraclePath`), on a dedicated thread.
 //!
-//! The oracle is a file that somebody else writes: it begins with `1` as long as this server may go on
-//! without the other. Only that program can know whether the other one is dead, or merely cut off.
+//! The oracle is a file that an external program writes. It begins with `1` as long as this server
+//! may continue without the other. Only that program can know whether the other server is dead or
+//! merely partitioned.
 
 use crate::service::Service;
 use std::fs::File;
@@ -12,14 +13,14 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-/// The thread that asks. Dropping this ends it.
+/// The polling thread. Dropping this value stops it.
 pub(crate) struct Oracle {
     stop: Option<Sender<()>>,
     thread: Option<JoinHandle<()>>,
 }
 
 impl Oracle {
-    /// Starts the thread, if there is an oracle.
+    /// Starts the thread, if an oracle is configured.
     pub(crate) fn start(service: &Arc<Service>) -> io::Result<Option<Oracle>> {
         let ensemble = service.settings.config.ensemble.as_ref();
         let Some(path) = ensemble.and_then(|ensemble| ensemble.oracle.clone()) else {
@@ -59,7 +60,7 @@ fn run(service: &Arc<Service>, path: &Path, stopped: &Receiver<()>) {
         if last.replace(may_go_on) != Some(may_go_on) {
             tracing::info!(may_go_on, "the oracle says whether this server may go on alone");
             service.look(|driver| driver.oracle_says(may_go_on));
-            service.settle(); // what that has led to
+            service.settle(); // process the resulting work
         }
         match stopped.recv_timeout(INTERVAL) {
             Err(RecvTimeoutError::Timeout) => {}
@@ -68,13 +69,13 @@ fn run(service: &Arc<Service>, path: &Path, stopped: &Receiver<()>) {
     }
 }
 
-/// Whether the file begins with `1`. An empty one does not.
+/// Whether the file begins with `1`. An empty file counts as no.
 fn ask(path: &Path) -> io::Result<bool> {
     let mut first = [0];
     let read = File::open(path)?.read(&mut first)?;
     Ok(read == 1 && first == *b"1")
 }
 
-/// Time between two questions. An oracle that gives the permission to the other server must wait
-/// longer than that after it has taken it from this one.
+/// The polling interval. After revoking the permission from this server, an oracle must wait longer
+/// than this before granting it to the other server.
 const INTERVAL: Duration = Duration::from_millis(100);

@@ -1,5 +1,5 @@
-//! What the driver publishes for other threads. They must not wait for the driver itself, which may
-//! be waiting for the disk.
+//! State that the driver publishes for other threads. They must not wait for the driver itself,
+//! which may be waiting for the disk.
 
 use crate::counters::Counters;
 use crate::standing::Standing;
@@ -8,13 +8,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-/// Counters, the disk's speed, and the member's role. The locks are held for moments only.
+/// Counters, the commit latency, and the member's role. The locks are held only briefly.
 #[derive(Debug, Default)]
 pub(crate) struct Published {
     counters: Mutex<Counters>,
-    /// How long commits take at present, in nanoseconds: see [`Published::commit_took`].
+    /// The current commit latency in nanoseconds: see [`Published::commit_took`].
     commit: AtomicU64,
-    /// The member's role and progress in its ensemble; `None` on a server alone.
+    /// The member's role and progress in its ensemble; `None` on a standalone server.
     standing: Mutex<Option<Arc<Standing>>>,
 }
 
@@ -29,7 +29,7 @@ impl Published {
         *lock(&self.standing) = Some(Arc::new(standing));
     }
 
-    /// Publishes that the member serves no clients any more, before its connections are closed.
+    /// Publishes that the member has stopped serving clients, before its connections are closed.
     /// Only the driver calls it.
     pub(crate) fn serves_nobody(&self) {
         let mut standing = lock(&self.standing);
@@ -38,28 +38,28 @@ impl Published {
         }
     }
 
-    /// The member's role and progress in its ensemble; `None` on a server alone.
+    /// The member's role and progress in its ensemble; `None` on a standalone server.
     pub(crate) fn standing(&self) -> Option<Arc<Standing>> {
         lock(&self.standing).clone()
     }
 
-    /// Notes how long a commit took. Only the driver calls it.
+    /// Records how long a commit took. Only the driver calls it.
     pub(crate) fn commit_took(&self, took: Duration) {
         let took = u64::try_from(took.as_nanos()).unwrap_or(u64::MAX);
         let before = self.commit.load(Ordering::Relaxed);
-        // A slow commit counts at once, and faster ones bring the figure down slowly: a single fast
-        // commit says little about a slow disk.
+        // A slow commit raises the estimate immediately, and faster commits lower it gradually: a
+        // single fast commit says little about a slow disk.
         let average = if took > before { took } else { before - (before - took) / SMOOTHING };
         self.commit.store(average, Ordering::Relaxed);
     }
 
-    /// How long commits take at present, by which workers decide whether to wait for one.
+    /// The current commit latency, from which workers decide whether to wait for a commit.
     pub(crate) fn commit(&self) -> Duration {
         Duration::from_nanos(self.commit.load(Ordering::Relaxed))
     }
 }
 
-/// A faster commit lowers the figure by this part of the difference.
+/// A faster commit lowers the estimate by the difference divided by this.
 const SMOOTHING: u64 = 16;
 
 #[cfg(test)]

@@ -1,18 +1,18 @@
-//! Removes old snapshots and logs at intervals (`autopurge.purgeInterval`), on a thread of its own.
+//! Periodically removes old snapshots and logs (`autopurge.purgeInterval`), on a dedicated thread.
 
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::thread::JoinHandle;
 use std::time::Duration;
 use storage::{Dirs, Disk};
 
-/// The thread that purges. Dropping this ends it, after a purge that is under way.
+/// The purge thread. Dropping this value stops it, after any purge in progress.
 pub(crate) struct Purge {
     stop: Option<Sender<()>>,
     thread: Option<JoinHandle<()>>,
 }
 
 impl Purge {
-    /// Starts the thread. It purges at once, and then after every `interval`.
+    /// Starts the thread. It purges immediately, and then once per `interval`.
     pub(crate) fn start<D>(
         disk: D,
         dirs: Dirs,
@@ -34,7 +34,7 @@ impl Drop for Purge {
     fn drop(&mut self) {
         self.stop = None;
         if let Some(thread) = self.thread.take() {
-            let _ = thread.join(); // a purge that panicked has nothing to tell
+            let _ = thread.join(); // nothing to report if the purge panicked
         }
     }
 }

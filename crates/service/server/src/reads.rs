@@ -1,4 +1,4 @@
-//! Reads of the disk that the member asks for, each on a thread of its own, because they take long.
+//! Disk reads that the member requests. Each runs on its own thread, because they are slow.
 
 use crate::driver::Pace;
 use crate::peers::Fact;
@@ -8,18 +8,18 @@ use broadcast::LinkId;
 use node::Input;
 use std::sync::Arc;
 
-/// What the member has asked for.
+/// A read that the member has requested.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Read {
     /// The tree as it was at a zxid ([`node::Output::Reload`]).
     State { at: Zxid },
-    /// The log from a zxid on, for the member behind a link ([`node::Output::ReadLog`]).
+    /// The log starting at a zxid, for the peer of a link ([`node::Output::ReadLog`]).
     Log { link: LinkId, from: Zxid },
 }
 
 impl Read {
-    /// The member's input if the read could not even begin. Without log entries, the other member
-    /// gets a snapshot.
+    /// The member's input if the read could not be started. Without log entries, the peer gets a
+    /// snapshot.
     fn failed(self, reason: String) -> Input {
         match self {
             Read::State { .. } => Input::ReloadFailed { reason },
@@ -30,18 +30,18 @@ impl Read {
 
 type Perform = dyn Fn(Read) -> Input + Send + Sync;
 
-/// Starts reads, by a function that knows the disk.
+/// Starts reads, using a function that has access to the disk.
 pub(crate) struct Reads {
     perform: Arc<Perform>,
 }
 
 impl Reads {
-    /// Makes it of the function that does a read.
+    /// Wraps the function that performs a read.
     pub(crate) fn new(perform: impl Fn(Read) -> Input + Send + Sync + 'static) -> Reads {
         Reads { perform: Arc::new(perform) }
     }
 
-    /// Begins a read. Its result is the member's next input.
+    /// Starts a read. Its result is queued as an input for the member.
     pub(crate) fn start(&self, service: &Arc<Service>, read: Read) {
         let (perform, for_thread) = (Arc::clone(&self.perform), Arc::clone(service));
         let thread = std::thread::Builder::new().name("log-read".to_owned());

@@ -1,5 +1,5 @@
-//! Recovers the data directory, builds the journal on it, and reads there later what the member
-//! asks for.
+//! Recovers the data directory, builds the journal on it, and performs the member's later reads of
+//! it.
 
 use crate::configuration::ConfigurationFiles;
 use crate::counters::millis;
@@ -31,7 +31,7 @@ impl Took {
     }
 }
 
-/// What a recovery has found.
+/// The result of a recovery.
 pub(crate) struct Found<D: Disk> {
     pub(crate) tree: Tree,
     /// The journal, if the engine keeps one of its own.
@@ -41,8 +41,8 @@ pub(crate) struct Found<D: Disk> {
     pub(crate) took: Took,
 }
 
-/// Recovers the tree, and what a member of an ensemble has promised the others: epochs, terms and
-/// votes.
+/// Recovers the tree and, for a member of an ensemble, its promises to the other members: epochs,
+/// terms and votes.
 ///
 /// # Errors
 /// [`RecoverError`] says what is wrong with the data, in which file, and what to do.
@@ -71,7 +71,7 @@ pub(crate) fn recover<D: Disk>(disk: &D, settings: &Settings) -> Result<Found<D>
         let mut found = recover()?;
         let Log { is_lost, ref base, applied, .. } = found.log;
         if is_lost && base.is_none() && applied > Zxid::ZERO {
-            // Only the journal says at which entry of the log a snapshot ends.
+            // Only the journal records at which log entry a snapshot ends.
             drop(found);
             storage::write_text(disk, &dirs.data.join(storage::DIVERGED), Some(""))?;
             for path in storage::set_diverged_aside(disk, &dirs)? {
@@ -111,18 +111,18 @@ pub(crate) fn recover<D: Disk>(disk: &D, settings: &Settings) -> Result<Found<D>
     Ok(Found { tree, slots: None, restored, start, took })
 }
 
-/// What ZAB's safeguards need to know of the disk before a recovery changes it.
+/// The disk state that ZAB's safeguards need, read before recovery changes it.
 fn zab_registers<D: Disk>(disk: &D, dirs: &Dirs) -> Result<BTreeMap<String, i64>, storage::Error> {
     let identity = storage::read_number(disk, &dirs.snapshots().join(zab::ENSEMBLE_ID))?;
     let mut registers = BTreeMap::from([(zab::ENSEMBLE_ID.to_owned(), identity.unwrap_or(0))]);
-    // The recovery looks for the same file, and reports an error.
+    // Recovery checks the same file, and reports any error.
     if disk.exists(&dirs.log.join(storage::INITIALIZE)).unwrap_or(false) {
         registers.insert(storage::INITIALIZE.to_owned(), 1);
     }
     Ok(registers)
 }
 
-/// What an observer starts with that keeps no state.
+/// The initial state of an observer that persists nothing.
 fn begun_in_memory<D: Disk>(settings: &Settings) -> Found<D> {
     tracing::info!(
         "syncEnabled=false: the whole state comes from the ensemble, and stays in memory"
@@ -150,12 +150,12 @@ fn found_slots<D: Disk>(engine: EngineKind, found: RecoveredSlots<D>, took: Took
     Found { tree, slots: Some(journal), restored, start, took }
 }
 
-/// Logged for a voter that came back without its journal, and so without its votes.
+/// Logged when a voter restarts without its journal, and therefore without its votes.
 const LOST_VOTER: &str = "what this member promised is lost with its disk: it follows and does not \
                           vote. To bring its vote back, remove it from the ensemble by reconfig, \
                           and add it again under a new id";
 
-/// Makes the journal on what the recovery has found.
+/// Builds the journal on the result of the recovery.
 pub(crate) fn journal<D>(
     disk: &D,
     settings: &Settings,
@@ -180,7 +180,7 @@ where
     }
 }
 
-/// Makes what reads the disk for the running member.
+/// Creates the disk reader for the running member.
 pub(crate) fn reads<D>(disk: D, settings: &Settings) -> Reads
 where
     D: Disk + Send + Sync + 'static,

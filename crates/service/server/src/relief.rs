@@ -1,11 +1,11 @@
-//! The thread that serves a worker's connections while the worker itself waits for the disk.
+//! The relief thread, which serves a worker's connections while the worker waits for the disk.
 //!
-//! A worker leaves its runtime to drive the member, and most commits take less time than waking
-//! another thread for them would. But any disk has slow moments, and the worker cannot know of one
-//! before it waits. So this thread looks every 5 ms, and only while the member is driven, whether a
-//! worker is still in the round in which it was at the last look. If so, it runs that worker's
-//! connections until the worker is back: reads and four-letter words are answered whatever the disk
-//! does, also with a single worker. When commits stay slow, [`crate::journalist`] takes them over.
+//! A worker leaves its runtime to drive the member, because most commits take less time than waking
+//! another thread would. But any disk is slow at times, and the worker cannot know that in advance.
+//! So while the member is being driven, this thread checks every 5 ms whether a worker is still in
+//! the same round as at the previous check. If so, it runs that worker's connections until the
+//! worker returns. Reads and four-letter words are therefore answered however slow the disk is,
+//! even with a single worker. If commits stay slow, [`crate::journalist`] takes them over.
 
 use crate::service::{Service, Worker};
 use std::future::{Future, poll_fn};
@@ -19,32 +19,34 @@ use std::time::Duration;
 use tokio::runtime::Runtime;
 use tokio::sync::Notify;
 
-/// What the workers need to wake this thread, and what ends it.
+/// The handle that is used to wake and stop the relief thread.
 #[derive(Debug, Default)]
 pub(crate) struct Relief {
     thread: OnceLock<Thread>,
-    /// Whether the thread sleeps because no worker has left its runtime for a while. The next one
-    /// that leaves has to wake it.
+    /// Whether the thread is sleeping because no worker has left its runtime for a while. The next
+    /// worker that leaves must wake it.
     is_asleep: AtomicBool,
     is_ending: AtomicBool,
 }
 
-/// Tells the relief whether one worker is away from its runtime.
+/// Shows the relief thread whether a worker is away from its runtime.
 #[derive(Debug, Default)]
 pub(crate) struct Absences {
-    /// Counts how often the worker has left and come back, so it is odd while the worker is away.
+    /// Incremented when the worker leaves and when it returns, so it is odd while the worker is
+    /// away.
     changes: AtomicU64,
-    /// Tells the relief, while it runs the worker's connections, that the worker is back.
+    /// Notifies the relief thread, while it runs the worker's connections, that the worker has
+    /// returned.
     back: Notify,
 }
 
 impl Absences {
-    /// The count, if the worker is away.
+    /// The counter value that identifies the current absence, if the worker is away.
     fn current(&self) -> Option<u64> {
         Some(self.changes.load(Ordering::SeqCst)).filter(|changes| changes % 2 == 1)
     }
 
-    /// Waits until the worker has come back from that absence.
+    /// Waits until the worker has returned from that absence.
     async fn is_over(&self, absence: u64) {
         while self.current() == Some(absence) {
             self.back.notified().await;
@@ -53,7 +55,7 @@ impl Absences {
 }
 
 impl Relief {
-    /// Runs `act`, which may take long, while the worker is away from its runtime.
+    /// Runs `act`, which may be slow, and marks the worker as away from its runtime meanwhile.
     pub(crate) fn away<R>(&self, worker: &Worker, act: impl FnOnce() -> R) -> R {
         worker.absences.changes.fetch_add(1, Ordering::SeqCst);
         if self.is_asleep.load(Ordering::SeqCst) {
@@ -71,14 +73,14 @@ impl Relief {
         }
     }
 
-    /// Ends the thread. The workers must have ended before.
+    /// Stops the thread. The workers must have stopped first.
     pub(crate) fn end(&self) {
         self.is_ending.store(true, Ordering::SeqCst);
         self.wake();
     }
 
-    /// Waits until a worker has been away for long. Returns its number and the absence; `None` when
-    /// the thread has to end.
+    /// Waits until a worker has been away for too long. Returns the worker's index and the absence;
+    /// `None` if the thread must stop.
     fn find(&self, workers: &[Arc<Worker>], seen: &mut Vec<u64>) -> Option<(usize, u64)> {
         let mut quiet = 0;
         while !self.is_ending.load(Ordering::SeqCst) {
@@ -94,8 +96,8 @@ impl Relief {
                 std::thread::park_timeout(PATIENCE);
                 continue;
             }
-            // A worker that left before this was set is seen below, and one that leaves later wakes
-            // this thread.
+            // A worker that left before this flag was set is detected below. A worker that leaves
+            // later wakes this thread.
             self.is_asleep.store(true, Ordering::SeqCst);
             if workers.iter().all(|worker| worker.absences.current().is_none()) {
                 std::thread::park();
@@ -125,7 +127,7 @@ pub(crate) fn start(
     Ok(thread)
 }
 
-/// Serves a worker's connections until the worker is back. Their writes wait in the inbox
+/// Serves a worker's connections until the worker returns. Their writes wait in the inbox
 /// meanwhile.
 async fn stand_in(worker: &Worker, absence: u64) {
     let (mut wakes, mut over) = (pin!(worker.wakes.run()), pin!(worker.absences.is_over(absence)));
@@ -136,8 +138,8 @@ async fn stand_in(worker: &Worker, absence: u64) {
     .await;
 }
 
-/// Time between two looks. A worker that is in the same round at both has kept its connections
-/// waiting for at least this long.
+/// The interval between two checks. A worker that is in the same round at both has blocked its
+/// connections for at least this long.
 const PATIENCE: Duration = Duration::from_millis(5);
-/// After this many looks without any change the thread sleeps, so that an idle server stays idle.
+/// After this many checks without a change the thread sleeps, so that an idle server stays idle.
 const QUIET_LOOKS: u32 = 4;

@@ -1,12 +1,13 @@
-//! Brings a snapshot from elsewhere back while the server runs.
+//! Restores an uploaded snapshot while the server is running.
 //!
-//! The snapshot is first written to a folder of its own and read from there as at a start, with all
-//! checks. So a bad one changes nothing.
+//! The snapshot is first written to a temporary directory and loaded from there as at startup, with
+//! all checks, so an invalid snapshot changes nothing.
 //!
-//! A server alone puts it in place of its whole tree, which is made durable before any client can
-//! see it. The zxid goes on from what clients have seen: they would refuse a server that went back.
-//! A member of an ensemble cannot do that, for the others would keep their tree. It writes the
-//! differences as the super user, and the ensemble orders them like all writes.
+//! A standalone server replaces its whole tree, and makes the new tree durable before any client
+//! can see it. The zxid continues after the last one that clients have seen, because they would
+//! reject a server whose zxid went backward. A member of an ensemble cannot replace its tree,
+//! because the other members would keep theirs. Instead it writes the differences as the super
+//! user, and the ensemble orders them like any other writes.
 
 mod ensemble;
 mod memory;
@@ -30,34 +31,35 @@ use storage::{Compression, Dirs, Outcome, RecoveryOptions, StdDisk};
 use tree::Tree;
 use wire::{OpCode, Txn, TxnHeader, TxnRecord};
 
-/// Why a snapshot was not restored. Unless it was the disk, everything is as before.
+/// Why a snapshot was not restored. Nothing has changed, unless the restore is incomplete or the
+/// disk failed.
 #[derive(Debug, thiserror::Error)]
 pub enum RestoreError {
-    /// The ensemble has a part of the snapshot. The same snapshot again brings the rest.
+    /// The ensemble has only part of the snapshot. Restoring the same snapshot again completes it.
     #[error(
         "the restore is not complete: {0}. Post the same snapshot again, to this or another \
          member: it goes on where this one has ended"
     )]
     Incomplete(String),
-    /// A second tree does not fit into the memory.
+    /// There is not enough memory for a second tree.
     #[error(
         "the snapshot takes about {needed} MiB of memory, which is more than half of the \
          {available} MiB that are free: post it to another member, or use `quorate restore FILE \
          --server HOSTS --path /` on another machine"
     )]
     Memory {
-        /// What the tree would take, in MiB.
+        /// The memory that the tree would need, in MiB.
         needed: u64,
-        /// What the machine has left, in MiB.
+        /// The machine's available memory, in MiB.
         available: u64,
     },
-    /// The last one has not ended.
+    /// Another restore is in progress.
     #[error("this server restores another snapshot at present")]
     Busy,
-    /// What came is no whole snapshot, or an empty one.
+    /// The uploaded data is not a complete snapshot, or the snapshot is empty.
     #[error("the snapshot is refused: {0}")]
     Bad(String),
-    /// It could not be received or kept.
+    /// The snapshot could not be received or stored.
     #[error("the snapshot could not be received: {0}")]
     Io(#[from] io::Error),
     /// The disk has failed.
@@ -68,8 +70,8 @@ pub enum RestoreError {
     Stopped,
 }
 
-/// Restores a snapshot that `source` sends, for `remote`, who may do that. Returns the zxid from
-/// which the server goes on.
+/// Restores the snapshot read from `source` on behalf of `remote`, which must be authorized.
+/// Returns the zxid from which the server continues.
 pub(crate) fn restore(
     service: &Arc<Service>,
     source: &mut dyn Read,
@@ -85,7 +87,7 @@ pub(crate) fn restore(
     let zxid = if settings.config.ensemble.is_some() {
         memory::check(&file, compression)?;
         let tree = read(settings, &folder, &file)?;
-        fs::remove_file(&file)?; // it may be large, and the ensemble may take a while
+        fs::remove_file(&file)?; // it may be large, and the restore may be slow
         bring(service, &tree, remote)?
     } else {
         let tree = read(settings, &folder, &file)?;
@@ -97,7 +99,7 @@ pub(crate) fn restore(
     Ok(zxid)
 }
 
-/// Puts a tree in place of that of a server alone.
+/// Replaces the tree of a standalone server.
 fn replace(service: &Arc<Service>, tree: Tree) -> Result<Zxid, RestoreError> {
     let options = service.settings.snapshot();
     let zxid = service.look(|driver| driver.replace(tree, options)).map_err(RestoreError::Disk)?;
@@ -105,9 +107,9 @@ fn replace(service: &Arc<Service>, tree: Tree) -> Result<Zxid, RestoreError> {
     Ok(zxid)
 }
 
-/// Brings a tree into the ensemble.
+/// Restores a tree into the ensemble.
 fn bring(service: &Arc<Service>, tree: &Tree, remote: Remote<'_>) -> Result<Zxid, RestoreError> {
-    // The permission was checked before; these names are for the audit log.
+    // Authorization was checked earlier. These identities are for the audit log.
     let (address, ids) = (remote.address, remote.identities(service).unwrap_or_default());
     tracing::warn!(nodes = tree.node_count(), %address, "an operator restores a snapshot");
     let requests = ensemble::restore(service, tree, &Operator { address, ids })?;
@@ -115,19 +117,19 @@ fn bring(service: &Arc<Service>, tree: &Tree, remote: Remote<'_>) -> Result<Zxid
     Ok(service.hub.tree().last_zxid())
 }
 
-/// Gives a tree a place behind everything that this server has shown to clients.
+/// Advances a tree's zxid past everything that this server has shown to clients.
 pub(crate) fn go_on_after(tree: &mut Tree, last: Zxid, now: WallTime) {
     if tree.last_zxid() > last {
         return;
     }
     let op = OpCode::Error.number();
     let header = TxnHeader { client_id: 0, cxid: 0, zxid: last.0 + 1, time: now.0, op };
-    // A transaction that changes nothing: the log of any server may have such ones.
+    // A no-op transaction, which can occur in any server's log.
     let record = TxnRecord { header, txn: Txn::Error(0), digest: None };
     tree.apply(&record, &mut |_| {});
 }
 
-/// Removes what a crash has left of a restore, or of a snapshot for somebody else.
+/// Removes the temporary directories of a restore or an export that a crash left behind.
 pub(crate) fn forget(data_dir: &Path) {
     for name in [FOLDER, export::FOLDER] {
         let path = data_dir.join(name);
@@ -139,16 +141,16 @@ pub(crate) fn forget(data_dir: &Path) {
     }
 }
 
-/// A folder for a snapshot that arrives or leaves, until this is dropped.
+/// A temporary directory for a snapshot that is being restored or exported. It is removed on drop.
 pub(crate) struct Folder(PathBuf);
 
 impl Folder {
-    /// Fails if another restore is under way.
+    /// Fails if another restore is in progress.
     fn make(data_dir: &Path) -> io::Result<Folder> {
         Folder::named(data_dir, FOLDER)
     }
 
-    /// The folder with this name in the data directory.
+    /// Creates the directory `name` in the data directory.
     pub(crate) fn named(data_dir: &Path, name: &str) -> io::Result<Folder> {
         let path = data_dir.join(name);
         fs::create_dir(&path)?;
@@ -170,7 +172,7 @@ impl Drop for Folder {
     }
 }
 
-/// Keeps the stream as a snapshot file. Its beginning shows how it is compressed.
+/// Stores the stream as a snapshot file, and detects its compression from the first bytes.
 fn receive(source: &mut dyn Read, folder: &Folder) -> io::Result<(PathBuf, Compression)> {
     let mut beginning = Vec::new();
     source.take(Compression::BEGINNING_SIZE as u64).read_to_end(&mut beginning)?;
@@ -183,7 +185,7 @@ fn receive(source: &mut dyn Read, folder: &Folder) -> io::Result<(PathBuf, Compr
     Ok((path, compression))
 }
 
-/// Reads the tree as a start would.
+/// Loads the tree in the same way as at startup.
 fn read(settings: &Settings, folder: &Folder, file: &Path) -> Result<Tree, RestoreError> {
     let recovery = settings.recovery();
     let options = RecoveryOptions { create_dirs: false, create_database: false, ..recovery };
@@ -206,7 +208,8 @@ fn read(settings: &Settings, folder: &Folder, file: &Path) -> Result<Tree, Resto
     }
 }
 
-/// The error of a stream. The name of its file says nothing, for that is gone by then.
+/// The error for an invalid stream. It omits the name of the temporary file, which no longer exists
+/// when the error is reported.
 fn bad(file: &Path, reason: String) -> RestoreError {
     RestoreError::Bad(reason.replace(&file.display().to_string(), "the stream"))
 }

@@ -1,12 +1,13 @@
-//! A server from its start to its stop.
+//! The lifecycle of a server.
 //!
-//! A start takes the data directory, binds the port, recovers, and serves. The port comes before
-//! the recovery: if another server has it, the start fails early; and clients that connect during a
-//! long recovery wait instead of being refused.
+//! On startup the server locks the data directory, binds the port, recovers, and serves. The port
+//! is bound before recovery, so that the start fails early if another server is using it, and so
+//! that clients that connect during a long recovery wait instead of being refused.
 //!
-//! A stop accepts no more connections and reads no more requests. It makes durable and answers
-//! those that were read, and waits up to 2 s until the clients have their answers. Then a leader
-//! hands over to another member if its engine can, and the threads and the files are closed.
+//! On shutdown the server stops accepting connections and reading requests. It makes the requests
+//! that it has read durable, replies to them, and waits up to 2 s for the clients to receive the
+//! replies. Then a leader transfers leadership to another member if its engine supports that, and
+//! the server stops its threads and closes its files.
 
 mod error;
 
@@ -52,17 +53,17 @@ use storage::{DirLock, Disk, StdDisk};
 use tokio::runtime::Runtime;
 use tokio::sync::Notify;
 
-/// What a server needs to know that is not in its configuration file.
+/// Server options that are not in the configuration file.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// Threads that run connections; 0 for as many as there are processors. More are of little use,
-    /// because none of them waits for a client, or for long for the disk.
+    /// The number of threads that run connections; 0 for one per processor. More are of little use,
+    /// because workers never block on a client, and only briefly on the disk.
     pub workers: usize,
     /// The version that `srvr` shows, in the form of [`four_letter_words::full_version`].
     pub version: String,
 }
 
-/// A server that serves.
+/// A running server.
 #[allow(missing_debug_implementations)]
 pub struct Server {
     service: Arc<Service>,
@@ -78,17 +79,16 @@ pub struct Server {
 }
 
 impl Server {
-    /// Starts a server on the file system: alone, or as a member of the ensemble that `config`
-    /// names.
+    /// Starts a server on the file system: standalone, or as a member of the ensemble in `config`.
     ///
     /// # Errors
-    /// [`StartError`] says what is in the way, and what to do about it.
+    /// [`StartError`] describes the problem and what to do about it.
     pub fn start(config: Config, options: Options) -> Result<Server, StartError> {
         Server::recover(config, options)?.serve()
     }
 
-    /// The first half of [`Server::start`], which takes long if there is much data. No client is
-    /// answered before [`Recovered::serve`].
+    /// The first half of [`Server::start`], which is slow if there is a lot of data. No client is
+    /// served before [`Recovered::serve`].
     ///
     /// # Errors
     /// As [`Server::start`].
@@ -103,7 +103,7 @@ impl Server {
         Ok(Recovered { locks, ..recovered })
     }
 
-    /// As [`Server::start`], but on any disk. It locks no directory: the caller sees to it that no
+    /// As [`Server::start`], but on any disk. It locks no directory: the caller must ensure that no
     /// other server uses the data.
     ///
     /// # Errors
@@ -115,15 +115,15 @@ impl Server {
         Recovered::on(disk, config, options)?.serve()
     }
 
-    /// The address at which clients are served, with the real port if the configured one was 0. A
-    /// reconfiguration can change it.
+    /// The client address, with the actual port if the configured port was 0. A reconfiguration can
+    /// change it.
     #[must_use]
     pub fn address(&self) -> SocketAddr {
         let main = self.service.ports.first();
         main.and_then(|port| port.socket.borrow().local_addr().ok()).unwrap_or(self.address)
     }
 
-    /// The address at which clients are served by TLS, if there is a port for it beside another.
+    /// The TLS client address, if there is a separate TLS port in addition to the main port.
     #[must_use]
     pub fn secure_address(&self) -> Option<SocketAddr> {
         self.service.ports.get(1)?.socket.borrow().local_addr().ok()
@@ -135,35 +135,34 @@ impl Server {
         self.service.workers.iter().map(|worker| worker.open()).collect()
     }
 
-    /// A handle that tells when the server has to be stopped because its member cannot go on.
+    /// A handle that signals when the server must be stopped because its member cannot continue.
     #[must_use]
     pub fn failure(&self) -> Failure {
         self.service.failure.clone()
     }
 
-    /// Access to the running server for programs that show or change what it does.
+    /// A handle for programs that monitor or administer the running server.
     #[must_use]
     pub fn handle(&self) -> Handle {
         Handle::new(&self.service)
     }
 
-    /// Lets some time pass at once, for tests: what is due then happens now. Clients with a connection
-    /// count as heard, and so keep their sessions. The other members of an ensemble take this one
-    /// for dead.
+    /// Advances the clock, for tests: everything that becomes due happens now. Connected clients
+    /// count as active, and so keep their sessions. The other members of an ensemble consider this
+    /// member dead.
     pub fn skip_time(&self, time: Duration) {
         self.service.skip(time);
     }
 
-    /// Stops the server. Requests that were read are made durable, answered and sent, but a client
-    /// that does not take its answers is waited for 2 s at most.
+    /// Stops the server. Requests that were already read are made durable and their replies are
+    /// sent, but the server waits at most 2 s for a client that does not read them.
     pub fn stop(self) {
         let Server { service, runtimes, workers, relief, journalist, purge, oracle, locks, .. } =
             self;
         drop(oracle);
         tracing::info!("stopping: no more connections or requests are taken");
         service.stopping.store(true, Ordering::SeqCst);
-        // Connections that wait to be accepted are refused at once, and not when the process has
-        // ended.
+        // Refuse the connections in the backlog now, not only when the process exits.
         service.ports.iter().for_each(Port::shut_down);
         service.handshakes.iter().for_each(Handshakes::end);
         let until = Instant::now() + DRAIN_MAX;
@@ -182,7 +181,8 @@ impl Server {
         }
         service.relief.end();
         let _ = relief.join();
-        // Looking up a member's name blocks a thread, perhaps for longer than a stop may take.
+        // Resolving a member's host name blocks a thread, possibly for longer than a shutdown may
+        // take.
         runtimes.into_iter().filter_map(Arc::into_inner).for_each(Runtime::shutdown_background);
         service.journalist.end();
         let _ = journalist.join();
@@ -195,7 +195,7 @@ impl Server {
     }
 }
 
-/// A server that has loaded its data, and does not serve yet.
+/// A server that has loaded its data, but is not serving yet.
 #[allow(missing_debug_implementations)]
 pub struct Recovered<D> {
     disk: D,
@@ -231,7 +231,7 @@ impl<D: Disk + Send + Sync + 'static> Recovered<D> {
     /// Starts the server's threads.
     ///
     /// # Errors
-    /// If the system refuses one.
+    /// If a thread cannot be spawned.
     pub fn serve(self) -> Result<Server, StartError> {
         let Recovered { disk, service, address, runtimes, locks } = self;
         let purge = start_purge(disk, &service).map_err(StartError::System)?;
@@ -251,8 +251,8 @@ impl<D: Disk + Send + Sync + 'static> Recovered<D> {
     }
 }
 
-/// Hands the leadership to another member before this server stops, if the engine can do that. The
-/// other members then need not wait for a time-out to find out that their leader is gone.
+/// Transfers leadership to another member before this server stops, if the engine supports that.
+/// The other members then do not have to wait for a timeout to detect the loss of their leader.
 fn hand_over(service: &Arc<Service>) {
     let until = Instant::now() + HAND_OVER_MAX;
     if !service.look(Driver::leave) {
@@ -264,8 +264,8 @@ fn hand_over(service: &Arc<Service>) {
     }
 }
 
-/// What clients and other members come in by. All of it is opened before the data is recovered, so
-/// that what is wrong with it shows at once.
+/// The ports and TLS state for clients and other members. They are set up before recovery, so that
+/// errors are reported immediately.
 struct Entrances {
     /// The address of the main port.
     address: SocketAddr,
@@ -275,7 +275,7 @@ struct Entrances {
 }
 
 impl Entrances {
-    /// Opens the ports, notes their real numbers, and reads the certificates.
+    /// Binds the ports, records their actual numbers, and loads the certificates.
     fn open(settings: &mut Settings) -> Result<Entrances, StartError> {
         let (main, address) = listen(&mut settings.config.listen)?;
         let mut ports = vec![main];
@@ -302,7 +302,7 @@ fn listen(listen: &mut Listen) -> Result<(Port, SocketAddr), StartError> {
     Ok((Port::new(listen.speaks, listener), address))
 }
 
-/// What handshakes with clients need, if a port speaks TLS.
+/// Sets up client handshakes, if any port uses TLS.
 fn handshakes(config: &Config, ports: &[Port]) -> Result<Option<Handshakes>, StartError> {
     if ports.iter().all(|port| port.speaks == Speaks::Plain) {
         return Ok(None);
@@ -452,11 +452,11 @@ where
 
 const UNSYNCED_NAMES: &str = "this file system cannot sync directories: a power failure may take new \
                               files with it, acknowledged writes included";
-/// How long a stop waits for clients to take their answers.
+/// How long a shutdown waits for clients to read their replies.
 const DRAIN_MAX: Duration = Duration::from_secs(2);
-/// How long a stop waits until another member leads.
+/// How long a shutdown waits for another member to become leader.
 const HAND_OVER_MAX: Duration = Duration::from_millis(500);
-/// Time between two looks at whether a stop may go on.
+/// The polling interval while a shutdown waits.
 const DRAIN_PAUSE: Duration = Duration::from_millis(2);
-/// The mask that `gtmk` shows at first, as ZooKeeper's does. It has no effect here.
+/// The initial mask that `gtmk` shows, as in ZooKeeper. It has no effect in Quorate.
 const TRACE_MASK: i64 = 306;

@@ -1,8 +1,8 @@
-//! The running service: everything that its threads share, and the lock by which one of them drives
-//! the member.
+//! The running service: the state that its threads share, and the lock that one of them holds while
+//! it drives the member.
 //!
-//! A thread that brings work only tries that lock. If another thread has it, that one takes the new
-//! work too, so no worker ever waits for another one's round.
+//! A thread that submits work only tries that lock. If another thread holds it, that thread also
+//! picks up the new work, so no worker ever waits for another worker's round.
 
 use crate::clock::Clock;
 use crate::connection::Handshakes;
@@ -32,8 +32,8 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use wire::quorum::Address;
 
-/// The service. Its alignment keeps it on cache lines of its own: every worker reads it all the
-/// time, and should not have to wait because something else beside it in memory is written.
+/// The service. Its alignment gives it its own cache lines: every worker reads it constantly, and
+/// must not be slowed by false sharing.
 #[repr(align(128))]
 pub(crate) struct Service {
     pub(crate) clock: Clock,
@@ -45,54 +45,55 @@ pub(crate) struct Service {
     pub(crate) journalist: Journalist,
     pub(crate) relief: Relief,
     pub(crate) deadline: Deadline,
-    /// Wakes the task that keeps the member's time: the deadline is earlier than before, or the
-    /// expiry that the task reported has been handled.
+    /// Wakes the member's timer task when the deadline has moved earlier, or when the expiry that
+    /// the task reported has been handled.
     pub(crate) earlier: Notify,
-    /// The ports for clients: the main one, and perhaps one for TLS beside it.
+    /// The client ports: the main port, and optionally a separate TLS port.
     pub(crate) ports: Vec<Port>,
-    /// The TLS handshakes of clients; `None` if no port speaks TLS.
+    /// The TLS handshakes of clients; `None` if no port uses TLS.
     pub(crate) handshakes: Option<Handshakes>,
     /// `None` if no connection between members uses TLS.
     pub(crate) peer_tls: Option<Arc<PeerTls>>,
     pub(crate) limits: Limits,
     pub(crate) snapshots: Snapshots,
     pub(crate) reads: Reads,
-    /// Why the server has to be stopped, if the member cannot go on.
+    /// Why the server must be stopped, if the member cannot continue.
     pub(crate) failure: Failure,
     pub(crate) workers: Vec<Arc<Worker>>,
-    /// Whether the server is being stopped: then no more requests are read.
+    /// Whether the server is stopping. If so, no more requests are read.
     pub(crate) stopping: AtomicBool,
-    /// What `gtmk` shows and `stmk` sets, without any other effect.
+    /// The value that `gtmk` shows and `stmk` sets. It has no other effect.
     pub(crate) trace_mask: AtomicI64,
 }
 
-/// A worker, as other threads see it. Its alignment keeps what one worker counts off the cache
-/// lines that other workers need.
+/// The state of a worker that other threads can access. Its alignment prevents false sharing
+/// between one worker's counters and other workers.
 #[derive(Debug, Default)]
 #[repr(align(128))]
 pub(crate) struct Worker {
-    /// Makes the worker drive the member, because something waits in the inbox.
+    /// Makes the worker drive the member, because the inbox has pending work.
     pub(crate) kick: Notify,
-    /// Ends the thread.
+    /// Stops the thread.
     pub(crate) end: Notify,
-    /// Whether it has left its connections to drive the member.
+    /// Whether the worker has left its connections to drive the member.
     pub(crate) absences: Absences,
-    /// Its connections that have new output, until it wakes them.
+    /// The worker's connections that have new output and have not been woken yet.
     pub(crate) wakes: Wakes,
-    /// What its connections count.
+    /// The counters of the worker's connections.
     pub(crate) counters: Mutex<Counters>,
-    /// How many connections it has, with those on their way to it.
+    /// The number of the worker's connections, including those being handed to it.
     open: AtomicUsize,
 }
 
 impl Worker {
-    /// How many connections it has. Those that were accepted for it elsewhere count at once.
+    /// The number of the worker's connections. Connections that another worker has accepted for it
+    /// count immediately.
     pub(crate) fn open(&self) -> usize {
         self.open.load(Ordering::Relaxed)
     }
 }
 
-/// One connection's share in its worker's count, until this is dropped.
+/// Counts one connection toward its worker until dropped.
 pub(crate) struct Seat(Arc<Worker>);
 
 impl Seat {
@@ -123,11 +124,11 @@ impl Service {
         self.stopping.load(Ordering::Relaxed)
     }
 
-    /// Drives the member for one round, unless another thread does so already. Returns whether
-    /// something waits now, so that the caller has to drive again.
+    /// Drives the member for one round, unless another thread is already driving. Returns whether
+    /// work is pending, in which case the caller must drive again.
     ///
-    /// No work is forgotten: a thread that found the lock taken has put its work into the inbox
-    /// before, and the thread that had the lock looks there after it has released it.
+    /// No work is lost: a thread that fails to get the lock has already put its work in the inbox,
+    /// and the lock holder checks the inbox after releasing the lock.
     pub(crate) fn drive(self: &Arc<Self>, pace: Pace) -> bool {
         let mut driver = match self.driver.try_lock() {
             Ok(driver) => driver,
@@ -137,19 +138,20 @@ impl Service {
         self.round(&mut driver, pace);
         let has_more = driver.has_more();
         drop(driver);
-        // A thread that found the lock taken has left its work in the inbox.
+        // A thread that failed to get the lock has left its work in the inbox.
         has_more || self.inbox.is_pending()
     }
 
-    /// Whether the journalist should drive the next round. A worker that waits for a slow disk
-    /// serves nobody meanwhile, and with many connections there is always one that needs it.
+    /// Whether the `journalist` thread should drive the next round. A worker that waits for a slow
+    /// disk serves no connections meanwhile, and with many connections at least one always needs
+    /// it.
     pub(crate) fn disk_is_slow(&self) -> bool {
         let commit = self.published.commit();
         commit > SLOW_COMMIT || (commit > MEDIUM_COMMIT && self.limits.open() > CONNECTIONS_FEW)
     }
 
-    /// Drives the member until nothing waits, and waits for the thread that drives it now. For
-    /// starts, stops and tests.
+    /// Drives the member until no work is pending, first waiting for any thread that is driving
+    /// now. For startup, shutdown and tests.
     pub(crate) fn settle(self: &Arc<Self>) {
         loop {
             let mut driver = lock(&self.driver);
@@ -162,8 +164,7 @@ impl Service {
         }
     }
 
-    /// Gives access to the driver, after the round that is under way: that may take as long as the
-    /// disk does.
+    /// Locks the driver. This waits for the current round, which may be blocked on the disk.
     pub(crate) fn look<R>(&self, look: impl FnOnce(&mut Driver) -> R) -> R {
         let mut driver = lock(&self.driver);
         let result = look(&mut driver);
@@ -173,9 +174,9 @@ impl Service {
         result
     }
 
-    /// Lets some time pass at once, and does what is due then.
+    /// Advances the clock, and handles everything that becomes due.
     pub(crate) fn skip(self: &Arc<Self>, time: Duration) {
-        // No round may see the jump, or it takes it for a time in which it could not read.
+        // No round may see the jump, or it would treat the jump as a stall.
         self.look(|_| {
             self.clock.skip(time);
             self.hub.hear_all(self.clock.now());
@@ -184,15 +185,15 @@ impl Service {
         self.settle();
     }
 
-    /// Has a worker drive the member if something waits in the inbox, or the journal `has_more`. A
-    /// thread that wanted to drive while we had the driver locked has left both to us.
+    /// Has a worker drive the member if the inbox has pending work or the journal `has_more`. A
+    /// thread that tried to drive while the caller held the lock has left both to the caller.
     fn leave_to_worker(&self, has_more: bool) {
         if has_more || self.inbox.is_pending() {
             self.workers.iter().take(1).for_each(|worker| worker.kick.notify_one());
         }
     }
 
-    /// What this server is for its clients, as `srvr` shows it; `None` while it serves nobody.
+    /// This server's role toward clients, as `srvr` shows it; `None` while it is not serving.
     pub(crate) fn mode(&self) -> Option<Mode> {
         let Some(ensemble) = &self.settings.config.ensemble else {
             return Some(Mode::Standalone);
@@ -200,8 +201,8 @@ impl Service {
         self.published.standing()?.mode(ensemble.leader_serves)
     }
 
-    /// The member's role and progress in its ensemble, as fresh as they can be had without waiting
-    /// for the disk; `None` on a server alone.
+    /// The member's role and progress in its ensemble, as current as possible without waiting for
+    /// the disk; `None` on a standalone server.
     pub(crate) fn standing(&self) -> Option<Arc<Standing>> {
         if let Ok(mut driver) = self.driver.try_lock() {
             driver.publish();
@@ -229,9 +230,9 @@ impl Service {
         }
     }
 
-    /// Accepts clients at another address from now on. Existing connections stay.
+    /// Accepts clients at another address from now on. Existing connections stay open.
     fn move_to(&self, address: &Address) {
-        // A server that serves by TLS alone has no other port.
+        // A TLS-only server has no plaintext port to move.
         let Some(port) = self.ports.first().filter(|port| port.speaks != Speaks::Tls) else {
             return;
         };
@@ -254,7 +255,7 @@ impl Service {
         self.handshakes.as_ref().map_or(0, Handshakes::under_way)
     }
 
-    /// The sum of what all threads have counted. Each lock is held for a copy only: the threads
+    /// The sum of all threads' counters. Each lock is held only for a copy, because the threads
     /// need it for every request.
     pub(crate) fn counters(&self) -> Counters {
         let mut all = self.published.counters(|counters| counters.clone());
@@ -268,7 +269,7 @@ impl Service {
         all
     }
 
-    /// Sets all counters back, as `srst` asks.
+    /// Resets all counters, for `srst`.
     pub(crate) fn reset_counters(&self) {
         self.published.counters(|counters| *counters = Counters::default());
         *lock(&self.hub.counters) = Counters::default();
@@ -280,11 +281,12 @@ impl Service {
     }
 }
 
-/// While commits take longer than this, the journalist drives the member, and no worker.
+/// While commits take longer than this, the `journalist` thread drives the member instead of the
+/// workers.
 const SLOW_COMMIT: Duration = Duration::from_millis(5);
-/// The same limit for a server with more than a few connections. To wake another thread costs far
-/// less than this.
+/// The same threshold for a server with more than a few connections. Waking another thread costs
+/// far less than this.
 const MEDIUM_COMMIT: Duration = Duration::from_micros(300);
-/// Up to this many connections usually all wait for the same commit, so a worker that waits for it,
-/// too, keeps nobody waiting.
+/// With at most this many connections, all of them are usually waiting for the same commit, so a
+/// worker that also waits for it delays none of them.
 const CONNECTIONS_FEW: usize = 4;

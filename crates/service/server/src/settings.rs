@@ -1,4 +1,4 @@
-//! Turns the server's configuration into that of each part.
+//! Derives the configuration of each component from the server's configuration.
 
 mod certificates;
 pub(crate) mod udp;
@@ -22,7 +22,7 @@ use storage::{Compression, Dirs, LogOptions, ReadOptions, RecoveryOptions};
 use wire::OwnerRules;
 use wire::quorum::Rules;
 
-/// The configuration, and what several parts need of it in another form.
+/// The configuration, plus derived values that several components need.
 #[derive(Clone, Debug)]
 pub(crate) struct Settings {
     pub(crate) config: Config,
@@ -32,7 +32,7 @@ pub(crate) struct Settings {
 }
 
 impl Settings {
-    /// Makes the settings. `version` is the text that `srvr` shows.
+    /// Creates the settings. `version` is the text that `srvr` shows.
     pub(crate) fn new(config: Config, version: String) -> Settings {
         let keeper = Arc::new(keeper_config(&config));
         let names: Vec<&str> = Word::ALL
@@ -47,23 +47,24 @@ impl Settings {
         Settings { config, keeper, whitelist, version }
     }
 
-    /// Whether new sessions begin as local ones, which only this server knows.
+    /// Whether new sessions start as local sessions, which only this server knows.
     pub(crate) fn has_local_sessions(&self) -> bool {
         self.keeper.local_sessions != keeper::LocalSessions::Off
     }
 
-    /// Whether this server is an observer that keeps no state on its disk.
+    /// Whether this server is an observer that keeps no state on disk.
     pub(crate) fn keeps_nothing(&self) -> bool {
         self.config.ensemble.as_ref().is_some_and(Ensemble::keeps_nothing)
     }
 
-    /// The engine whose data this server keeps. A server alone has ZooKeeper's files, as the
-    /// default engine does.
+    /// The engine whose data this server stores. A standalone server uses ZooKeeper's file formats,
+    /// as the default engine does.
     pub(crate) fn engine(&self) -> EngineKind {
         self.config.ensemble.as_ref().map_or(EngineKind::ALL[0], |ensemble| ensemble.engine.kind)
     }
 
-    /// The port for clients that takes only TLS, or the other one; -1 if there is no such port.
+    /// The TLS-only client port if `is_secure`, otherwise the other client port; -1 if there is no
+    /// such port.
     pub(crate) fn port(&self, is_secure: bool) -> i32 {
         let mut ports = std::iter::once(&self.config.listen).chain(&self.config.tls.listen);
         let port = ports.find(|listen| (listen.speaks == Speaks::Tls) == is_secure);
@@ -129,8 +130,8 @@ impl Settings {
         })
     }
 
-    /// How many of the last transactions stay in memory, so that a learner that was away for a
-    /// short time gets those instead of a snapshot. `None` on a server alone.
+    /// How many recent transactions are kept in memory, so that a learner that was briefly
+    /// disconnected gets those instead of a snapshot. `None` on a standalone server.
     pub(crate) fn recent(&self) -> Option<RecentLimits> {
         self.config.ensemble.as_ref()?;
         Some(RecentLimits {
@@ -147,7 +148,7 @@ impl Settings {
     }
 
     /// # Errors
-    /// If the certificates between servers cannot be used, or their keys for Kerberos.
+    /// If the certificates or the Kerberos keys for connections between servers cannot be used.
     pub(crate) fn peers(&self) -> Result<PeerSettings, StartError> {
         let tls = certificates::between_servers(&self.config)?;
         let members = self.config.logins.members.as_ref();
@@ -223,7 +224,7 @@ fn keeper_config(config: &Config) -> keeper::Config {
     }
 }
 
-/// Those who can log in to a service.
+/// An acceptor for the users that may authenticate to a service.
 pub(crate) fn accounts(service: sasl::Service, users: &config::Users) -> Arc<dyn sasl::Acceptor> {
     let mut secret = [0; 32];
     getrandom::fill(&mut secret).expect("a system on which servers run has random bytes");
@@ -295,7 +296,7 @@ fn local_sessions(ensemble: &Ensemble) -> keeper::LocalSessions {
     }
 }
 
-/// The part of a server's number that is in the ids of its sessions: the last 8 bits.
+/// The part of a server's id that goes into its session ids: the low 8 bits.
 fn session_id_byte(ensemble: &Ensemble) -> u8 {
     let [.., last] = ensemble.me.0.to_be_bytes();
     last
@@ -305,14 +306,14 @@ pub(crate) fn bytes(count: u32) -> usize {
     usize::try_from(count).unwrap_or(usize::MAX)
 }
 
-/// Time for a connection to another member to be made, as in ZooKeeper.
+/// The timeout for connecting to another member, as in ZooKeeper.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// The shortest time without a quorum after which a member serves reads alone, as in ZooKeeper:
-/// clients should not notice a normal election.
+/// The minimum time without a quorum before a member enters read-only mode, as in ZooKeeper.
+/// Clients should not notice a normal election.
 const READ_ONLY_AFTER_MIN: Duration = Duration::from_secs(2);
-/// The number that a server alone has in the ids of its sessions.
+/// The server id that a standalone server uses in its session ids.
 const STANDALONE_ID: u8 = 1;
-/// The most memory for the last transactions, whatever their number.
+/// The memory limit for recent transactions, regardless of their number.
 pub(crate) const RECENT_BYTES_MAX: usize = 64 * 1024 * 1024;
 
 #[cfg(test)]

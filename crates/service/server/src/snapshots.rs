@@ -1,4 +1,4 @@
-//! Takes snapshots of the tree while the service goes on, each on a thread of its own.
+//! Takes snapshots of the tree while the service keeps running, each on its own thread.
 //!
 //! The tree is read in steps, and locked for one step at a time, so clients never wait for a whole
 //! snapshot.
@@ -16,20 +16,21 @@ use std::thread;
 use std::time::{Duration, Instant};
 use storage::Disk;
 
-/// Takes one snapshot of the hub's tree. Returns its zxid, or that and why it failed.
+/// Takes one snapshot of the hub's tree. Returns its zxid or, on failure, its zxid and the reason.
 type Take = dyn Fn(&Hub) -> Result<Zxid, (Zxid, String)> + Send + Sync;
 
 /// Takes snapshots on some disk, one at a time.
 pub(crate) struct Snapshots {
-    /// `None` on an observer that keeps no state. The member goes on as if one were taken.
+    /// `None` on an observer that keeps no state. The member then continues as if a snapshot had
+    /// been taken.
     take: Option<Arc<Take>>,
-    /// How many have ended.
+    /// The number of snapshots that have finished.
     ended: Mutex<u64>,
     one_ended: Condvar,
 }
 
 impl Snapshots {
-    /// Snapshots go into `dir` on `disk`.
+    /// Writes snapshots to `dir` on `disk`.
     pub(crate) fn new<D>(disk: D, dir: PathBuf, options: SnapshotOptions) -> Snapshots
     where
         D: Disk + Send + Sync + 'static,
@@ -38,13 +39,13 @@ impl Snapshots {
         Snapshots { take: Some(take), ended: Mutex::default(), one_ended: Condvar::new() }
     }
 
-    /// Takes none.
+    /// Writes no snapshots.
     pub(crate) fn none() -> Snapshots {
         Snapshots { take: None, ended: Mutex::default(), one_ended: Condvar::new() }
     }
 
-    /// Begins a snapshot that the member has asked for. The member gets [`Input::SnapshotTaken`] or
-    /// [`Input::SnapshotFailed`] at its end.
+    /// Starts a snapshot that the member has requested. When it finishes, the member gets
+    /// [`Input::SnapshotTaken`] or [`Input::SnapshotFailed`].
     pub(crate) fn start(&self, service: &Arc<Service>) {
         let for_thread = Arc::clone(service);
         let thread = thread::Builder::new().name("snapshot".to_owned());
@@ -57,10 +58,10 @@ impl Snapshots {
         }
     }
 
-    /// Takes a snapshot that an operator has asked for, after the one that is being written.
+    /// Takes a snapshot that an operator has requested, after any snapshot in progress.
     ///
     /// # Errors
-    /// If the disk fails, or the member does not know yet what of its tree is decided.
+    /// If the disk fails, or the member does not yet know how much of its tree is decided.
     pub(crate) fn take_now(&self, service: &Arc<Service>) -> Result<Zxid, String> {
         if self.take.is_none() {
             return Err(
@@ -85,7 +86,7 @@ impl Snapshots {
         }
     }
 
-    /// Takes the snapshot that the member expects, and tells it the result.
+    /// Takes the snapshot that the member expects, and reports the result to it.
     fn run(&self, service: &Arc<Service>) -> Result<Zxid, String> {
         let started = Instant::now();
         let taken = match &self.take {
@@ -113,8 +114,8 @@ impl Snapshots {
     }
 }
 
-/// How long to rest after a step. A step that wrote to the disk is followed by a rest of half its
-/// time, so that the log's syncs get their share of the disk.
+/// The pause after a step. A step that wrote to the disk is followed by a pause of half its
+/// duration, so that log syncs get their share of the disk.
 fn rest_after(took: Duration) -> Duration {
     if took < WRITE_TIME_MIN { Duration::ZERO } else { (took / 2).min(REST_MAX) }
 }
@@ -123,10 +124,10 @@ fn count_failure(service: &Service) {
     lock(&service.limits.counters).metrics.counters.snapshot_error_count += 1;
 }
 
-/// Takes a snapshot of the hub's tree, whose name has the zxid that is returned.
+/// Takes a snapshot of the hub's tree. Returns the zxid in the snapshot's name.
 ///
 /// # Errors
-/// The zxid that it would have had, and the reason.
+/// The zxid that the snapshot would have had, and the reason.
 pub(crate) fn take<D: Disk>(
     hub: &Hub,
     disk: &D,
@@ -152,11 +153,11 @@ pub(crate) fn take<D: Disk>(
     Ok(zxid)
 }
 
-/// A step that takes less has only encoded nodes and not written, and a rest would take longer than
-/// it did.
+/// A shorter step has only encoded znodes without writing, and a pause would take longer than the
+/// step did.
 const WRITE_TIME_MIN: Duration = Duration::from_micros(400);
-/// The longest rest: on a slow disk a snapshot takes long enough.
+/// The maximum pause: on a slow disk a snapshot takes long enough already.
 const REST_MAX: Duration = Duration::from_millis(2);
-/// How often to look again whether the member takes another snapshot: it may have heard of the end
-/// of the last one a moment later than its waiters.
+/// How often to recheck whether the member accepts another snapshot. The member may learn that the
+/// last snapshot has finished slightly later than the waiting threads do.
 const BUSY_LOOK: Duration = Duration::from_millis(50);

@@ -1,8 +1,8 @@
-//! The member's role and progress in its ensemble, for four-letter words and metrics, and what is
-//! counted when they change.
+//! The member's role and progress in its ensemble, for four-letter words and metrics, and the
+//! metrics that record their changes.
 //!
-//! The driver publishes it after every event of the ensemble, and several times a second for what
-//! has none, such as a follower that has fallen silent.
+//! The driver publishes this status after every ensemble event, and also several times per second
+//! to cover changes without an event, such as a follower that has become unresponsive.
 
 use crate::counters::{Counters, millis};
 use base::{NodeId, Time, Zxid};
@@ -16,16 +16,17 @@ use trace::{Ensemble as Event, SyncMethod};
 #[derive(Clone, Debug)]
 pub(crate) struct Standing {
     pub(crate) status: Status,
-    /// Its identity, vote and differing settings; `None` until the driver has added them.
+    /// The member's identity, vote and differing settings; `None` until the driver has added them.
     pub(crate) relations: Option<Relations>,
-    /// When it began to serve; `None` while it does not.
+    /// When the member started serving; `None` while it is not serving.
     pub(crate) serving_since: Option<Time>,
-    /// When it began to serve only reads, because it finds no quorum; `None` while it does not.
+    /// When the member entered read-only mode for lack of a quorum; `None` while it is not in that
+    /// mode.
     pub(crate) read_only_since: Option<Time>,
 }
 
 impl Standing {
-    /// What it is for clients, as `srvr` shows it; `None` while it serves none.
+    /// The member's role toward clients, as `srvr` shows it; `None` while it is not serving.
     pub(crate) fn mode(&self, leader_serves: bool) -> Option<Mode> {
         if !self.status.serving {
             return self.read_only_since.map(|_| Mode::ReadOnly);
@@ -38,7 +39,7 @@ impl Standing {
         }
     }
 
-    /// The same member after it has stopped serving.
+    /// The same status after the member has stopped serving.
     pub(crate) fn without_service(&self) -> Standing {
         let status = Status { serving: false, ..self.status.clone() };
         Standing {
@@ -49,7 +50,7 @@ impl Standing {
         }
     }
 
-    /// ZooKeeper's name for its role and phase, for the metric `peer_state`.
+    /// ZooKeeper's name for the member's role and phase, for the `peer_state` metric.
     pub(crate) fn peer_state(&self) -> String {
         let Status { role, serving, synchronizing, method, .. } = &self.status;
         let role = match role {
@@ -69,7 +70,7 @@ impl Standing {
     }
 }
 
-/// Notes when the member changed its role, so that metrics can tell how long elections and
+/// Tracks when the member changed its role, so that metrics can report how long elections and
 /// synchronizations took.
 #[derive(Debug, Default)]
 pub(crate) struct Journey {
@@ -85,18 +86,18 @@ pub(crate) struct Journey {
 }
 
 impl Journey {
-    /// The member's role and progress now.
+    /// The member's current role and progress.
     pub(crate) fn standing(&self, status: Status) -> Standing {
         let Journey { serving_since, read_only_since, .. } = *self;
         Standing { status, relations: None, serving_since, read_only_since }
     }
 
-    /// Notes that the member begins to serve only reads, or has stopped that.
+    /// Records that the member has entered or left read-only mode.
     pub(crate) fn reads_only(&mut self, since: Option<Time>) {
         self.read_only_since = since;
     }
 
-    /// Counts an event. `status` is the member's after it.
+    /// Counts an event. `status` is the member's status after the event.
     pub(crate) fn happened(
         &mut self,
         event: &Event,
@@ -114,7 +115,7 @@ impl Journey {
             }
             Event::ElectionDecided { .. } => {
                 let since = self.looking_since.take();
-                // As in ZooKeeper, an observer has no elections.
+                // As in ZooKeeper, an observer records no election time.
                 if let Some(since) = since.filter(|_| role != PeerState::Observing) {
                     summaries.election_time.record(millis(now.since(since)));
                 }
@@ -152,7 +153,7 @@ impl Journey {
                     }
                 }
                 summaries.unavailable_time.record(self.serves(now));
-                self.counted = status.committed; // that much came with the synchronization
+                self.counted = status.committed; // already received by synchronization
             }
             Event::VoterChangedMind { .. } => counts.quit_leading_due_to_disloyal_voter += 1,
             Event::SteppedDown { .. } | Event::LeaderLost { .. } => self.apart(now),
@@ -169,8 +170,7 @@ impl Journey {
         }
     }
 
-    /// Counts the transactions that were decided since the last call, by a member that serves as
-    /// `role`.
+    /// Counts the transactions decided since the last call, for a member that serves as `role`.
     pub(crate) fn decided(&mut self, upto: Zxid, role: Option<PeerState>, counters: &mut Counters) {
         let before = std::mem::replace(&mut self.counted, upto);
         let goes_on = before.epoch() == upto.epoch();
@@ -197,7 +197,8 @@ impl Journey {
         self.in_flight.clear();
     }
 
-    /// Notes that the member serves from now on. Returns for how many milliseconds it did not.
+    /// Records that the member is serving from now on. Returns how long it was unavailable, in
+    /// milliseconds.
     fn serves(&mut self, now: Time) -> u64 {
         self.serving_since = Some(now);
         millis(now.since(self.unavailable_since.take().unwrap_or(now)))

@@ -1,9 +1,9 @@
-//! Locks that stop the process if a thread panics while it holds one.
+//! Locks that abort the process if a thread panics while holding one.
 
 use std::sync::{LockResult, Mutex, MutexGuard, OnceLock};
 
-/// Gives the guard of a lock. If a thread panicked while it held the lock, the process stops. That
-/// loses nothing that was acknowledged, while going on could answer clients from half a change.
+/// Unwraps a lock guard, and aborts the process if the lock is poisoned. Aborting loses nothing
+/// that was acknowledged, whereas continuing could serve clients from a half-applied change.
 pub(crate) fn must<T>(result: LockResult<T>) -> T {
     match result {
         Ok(guard) => guard,
@@ -11,21 +11,21 @@ pub(crate) fn must<T>(result: LockResult<T>) -> T {
     }
 }
 
-/// Locks a mutex, and stops the process if a thread panicked while it held it.
+/// Locks a mutex, and aborts the process if it is poisoned.
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     must(mutex.lock())
 }
 
-/// Registers what the process does before a server aborts it. An abort runs no destructors, so a
-/// program whose log is written by another thread needs this to write the reason. Only the first
-/// call counts.
+/// Registers a function to run before a server aborts the process. An abort runs no destructors, so
+/// a program that logs from another thread needs this to flush the reason. Only the first call has
+/// an effect.
 pub fn before_abort(act: fn()) {
     BEFORE_ABORT.get_or_init(|| act);
 }
 
 static BEFORE_ABORT: OnceLock<fn()> = OnceLock::new();
 
-/// Ends the process at once, and logs the reason.
+/// Logs the reason and aborts the process.
 pub(crate) fn stop(reason: &str) -> ! {
     tracing::error!(reason, "stopping: the state cannot be trusted; a restart recovers it");
     if let Some(act) = BEFORE_ABORT.get() {
@@ -34,7 +34,7 @@ pub(crate) fn stop(reason: &str) -> ! {
     std::process::abort()
 }
 
-/// Stops the process, with this reason, if it is dropped by a panic.
+/// A guard that aborts the process with this reason if it is dropped during a panic.
 pub(crate) struct StopOnPanic(pub(crate) &'static str);
 
 impl Drop for StopOnPanic {

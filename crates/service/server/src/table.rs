@@ -1,9 +1,10 @@
 //! The open connections, by slot and generation.
 //!
 //! Two threads share an entry: the connection's task feeds requests to it, and the thread that
-//! drives the member puts the answers there. Invariant: the id of a connection that is gone finds
-//! nothing, even when its slot is used again. Otherwise a client could get the answer to another
-//! one's request.
+//! drives the member adds the replies.
+//!
+//! Invariant: the id of a closed connection matches nothing, even after its slot is reused.
+//! Otherwise a client could get the reply to another client's request.
 
 use crate::service::Worker;
 use crate::sync::must;
@@ -16,31 +17,31 @@ use std::task::Waker;
 #[derive(Debug)]
 pub(crate) struct Entry {
     state: Mutex<State>,
-    /// The worker that runs its task.
+    /// The worker that runs the connection's task.
     worker: Arc<Worker>,
 }
 
-/// What the lock of an entry guards.
+/// The state that an entry's lock protects.
 #[derive(Debug)]
 pub(crate) struct State {
     pub(crate) connection: Connection,
-    /// Wakes the task, if that waits.
+    /// Wakes the task if it is waiting.
     pub(crate) waker: Option<Waker>,
-    /// Whether the member has put something into it, and it is listed to be woken.
+    /// Whether the member has modified the connection, and listed it to be woken.
     pub(crate) touched: bool,
-    /// Whether the task still holds bytes because its client does not read them.
+    /// Whether the task still holds output because the client is not reading.
     pub(crate) is_sending: bool,
 }
 
 impl Entry {
-    /// Locks the connection, also after a panic. If the task panicked, its connection is closed and
-    /// nothing else needs its state. If the thread that drives the member panicked, the process
-    /// stops anyway ([`crate::sync::StopOnPanic`]).
+    /// Locks the connection, even if the lock is poisoned. If the task panicked, its connection is
+    /// closed and nothing else needs its state. If the thread that drives the member panicked, the
+    /// process aborts anyway ([`crate::sync::StopOnPanic`]).
     pub(crate) fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Wakes the task if it waits.
+    /// Wakes the task if it is waiting.
     pub(crate) fn wake(&self) {
         let waker = self.lock().waker.take();
         if let Some(waker) = waker {
@@ -48,8 +49,8 @@ impl Entry {
         }
     }
 
-    /// Takes what the member's answers have left here. If the task waits, its waker goes to its
-    /// worker. Returns what the connection counted, and the worker if that needs a signal.
+    /// Finishes an update by the member. If the task is waiting, its waker is passed to its worker.
+    /// Returns the connection's tally, and the worker if it needs to be signalled.
     pub(crate) fn settle(&self) -> (Tally, Option<&Arc<Worker>>) {
         let (waker, tally) = {
             let mut state = self.lock();
@@ -101,7 +102,7 @@ impl Table {
         entry
     }
 
-    /// Removes a connection; nothing happens if it is gone already.
+    /// Removes a connection. Does nothing if it was already removed.
     pub(crate) fn remove(&self, id: ConnectionId) {
         let mut slots = must(self.0.write());
         let Some(slot) = slots.slots.get_mut(id.slot as usize) else { return };
@@ -115,19 +116,19 @@ impl Table {
         Entries(must(self.0.read()))
     }
 
-    /// All connections, in the order of their slots.
+    /// All connections, in slot order.
     pub(crate) fn all(&self) -> Vec<Arc<Entry>> {
         self.entries().0.slots.iter().filter_map(|slot| slot.entry.clone()).collect()
     }
 }
 
 impl Entries<'_> {
-    /// The connection of that id.
+    /// The connection with this id.
     pub(crate) fn get(&self, id: ConnectionId) -> Option<&Arc<Entry>> {
         let slot = self.0.slots.get(id.slot as usize)?;
         slot.entry.as_ref().filter(|_| slot.generation == id.generation)
     }
-    /// Calls `look` for every connection, in the order of their slots.
+    /// Calls `look` for every connection, in slot order.
     pub(crate) fn each(&self, look: impl FnMut(&Arc<Entry>)) {
         self.0.slots.iter().filter_map(|slot| slot.entry.as_ref()).for_each(look);
     }

@@ -40,7 +40,7 @@ fn options() -> Options {
     Options { workers: 2, version: "3.9.5-test, built on today".to_owned() }
 }
 
-/// A server with a directory of its own.
+/// A server with its own temporary directory.
 struct Running {
     server: Option<Server>,
     address: SocketAddr,
@@ -129,7 +129,7 @@ fn a_silent_session_expires_and_its_nodes_go() {
         wire::CreateRequest { flags: 1, ..create("/gone", b"") }.encode(out);
     });
     assert_eq!(made.header.err, 0);
-    // The server hears this session all the time, until the other one's node is gone.
+    // This session stays active until the other session's ephemeral znode is deleted.
     let mut watcher = Client::open(running.address);
     while watcher.get("/gone", false).is_ok() {}
     assert_eq!(watcher.get("/gone", false), Err(NO_NODE));
@@ -164,7 +164,7 @@ fn words_tell_what_is_true() {
     }
     let cons = word(running.address, b"cons");
     assert!(cons.contains("lop=GETD") && cons.contains("to=20000"), "{cons}");
-    // A connection that sends a four-letter word is not read any more.
+    // The server stops reading a connection that has sent a four-letter word.
     assert!(cons.contains("[1](queued=0,recved=3,"), "{cons}");
     assert!(cons.contains("[0](queued=0,recved=1,sent=0)\n"), "{cons}");
     let stat = word(running.address, b"stat");
@@ -202,7 +202,7 @@ fn metrics_tell_what_clients_did() {
     let mntr = word(running.address, b"mntr");
     for line in [
         "zk_auth_failed_count\t1\n",
-        // A deletion's reply is a bare header; the largest is that of getData.
+        // The reply to a delete is a bare header; the largest reply is that to getData.
         "zk_min_client_response_size\t16\n",
         "zk_max_client_response_size\t93\n",
         "zk_cnt_node_changed_watch_count\t1\n",
@@ -261,14 +261,14 @@ fn words_outside_the_whitelist_are_refused() {
 #[test]
 fn after_a_failed_sync_writes_are_refused_and_reads_go_on() {
     let disk = SimulatedDisk::default();
-    // No space is reserved ahead, so the sync that fails is the journal's.
+    // No space is preallocated, so the failing sync is the journal's.
     let config = config(Path::new("/data"), &[("preAllocSize", "0")]);
     let server = Server::start_on(disk.clone(), config.clone(), options()).unwrap();
     let mut client = Client::open(server.address());
     assert_eq!(client.create("/a", b"safe"), 0);
     let mut reader = Client::open(server.address());
     disk.fail_after(Operation::Sync, 0);
-    // Whether this write is on the disk is unknown, so the connection is closed without an answer.
+    // The outcome of this write is unknown, so the connection is closed without a reply.
     client.send(OpCode::SetData, |out| jute::Encode::encode(&set("/a", b"lost"), out));
     assert_eq!(client.rest(), b"");
     assert_eq!(reader.get("/a", false), Ok(b"safe".to_vec()));
@@ -332,7 +332,7 @@ fn a_stop_answers_what_was_taken_and_keeps_it() {
     for node in 0..answered {
         assert!(client.get(&format!("/s{node}"), false).is_ok(), "{node} of {answered}");
     }
-    // The server has answered everything that it has read, so there are no other nodes.
+    // The server has replied to every request that it read, so no other znodes exist.
     assert_eq!(client.get(&format!("/s{answered}"), false), Err(NO_NODE));
     server.stop();
 }

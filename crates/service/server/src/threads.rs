@@ -1,8 +1,8 @@
-//! The worker threads: each runs some of the clients' connections, and drives the member when they
-//! have brought work for it.
+//! The worker threads. Each runs a share of the client connections, and drives the member when they
+//! have submitted work.
 //!
-//! Connections are futures in a runtime of the worker's own. To drive the member, the worker leaves
-//! that runtime, so its connections stand still meanwhile. If the disk makes it wait for long,
+//! Connections are futures in the worker's own runtime. The worker leaves that runtime to drive the
+//! member, so its connections are paused meanwhile. If the disk blocks the worker for long,
 //! [`crate::relief`] runs them.
 
 use crate::connection::{self, ConnectionTask, Stream};
@@ -22,7 +22,8 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::time::{Instant, timeout_at};
 
-/// A worker's runtime. Tasks can be spawned on it at once, but run only when the worker is started.
+/// Creates a worker's runtime. Tasks can be spawned on it immediately, but run only once the worker
+/// is started.
 pub(crate) fn runtime() -> io::Result<Runtime> {
     Builder::new_current_thread().enable_io().enable_time().build()
 }
@@ -39,8 +40,7 @@ pub(crate) fn start(
     runtimes.iter().zip(from).enumerate().map(start).collect()
 }
 
-/// Starts the worker of that number. The first worker also has the task that watches the member's
-/// deadline.
+/// Starts worker `number`. The first worker also runs the timer task for the member's deadline.
 fn start_worker(
     service: &Arc<Service>,
     number: usize,
@@ -71,24 +71,24 @@ fn start_worker(
 /// Why a worker leaves its runtime.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Turn {
-    /// Something waits in the inbox for the member.
+    /// The inbox has pending work for the member.
     Drive,
-    /// The server stops, and the thread ends.
+    /// The server is stopping, and the thread exits.
     End,
 }
 
-/// Serves connections until something waits for the member. The worker then still polls every
-/// connection that is ready, so that the requests of all of them become one batch.
+/// Serves connections until work is pending for the member. The worker then still polls every ready
+/// connection, so that all their requests form one batch.
 ///
-/// With `has_more` the last round has left something to do. Even then the connections get one turn
-/// first, for it sends the answers that the round has produced.
+/// `has_more` means that the last round left work to do. Even then the connections get one turn
+/// first, to send the replies that the round produced.
 async fn serve(worker: &Worker, has_more: bool) -> Turn {
     let (mut wakes, mut end) = (pin!(worker.wakes.run()), pin!(worker.end.notified()));
     let mut kick = pin!(worker.kick.notified());
     let (mut is_due, mut is_first) = (has_more, true);
     poll_fn(|cx| {
-        // Connections that were answered while this thread drove the member are woken here, on
-        // their own thread, which costs no system call.
+        // Connections that got replies while this thread drove the member are woken here, on their
+        // own thread, which needs no system call.
         let _endless: Poll<()> = wakes.as_mut().poll(cx);
         if end.as_mut().poll(cx).is_ready() {
             return Poll::Ready(Turn::End);
@@ -106,8 +106,8 @@ async fn serve(worker: &Worker, has_more: bool) -> Turn {
     .await
 }
 
-/// Drives the member for one round, or leaves that to the journalist if the disk is slow. Returns
-/// whether this worker has to drive another one.
+/// Drives the member for one round, or hands that to the `journalist` thread if the disk is slow.
+/// Returns whether this worker must drive another round.
 fn drive(service: &Arc<Service>) -> bool {
     if service.disk_is_slow() && service.journalist.wake() {
         return false;
@@ -127,8 +127,8 @@ async fn take_in_dealt(service: Arc<Service>, mut dealt: UnboundedReceiver<Dealt
     }
 }
 
-/// Gives a connection its task, on the thread of the worker that it was dealt to. With TLS its
-/// handshake comes before.
+/// Spawns a connection's task, on the thread of the worker that it was assigned to. With TLS, the
+/// handshake runs first.
 pub(crate) fn take_in(
     service: &Arc<Service>,
     seat: Seat,
@@ -148,7 +148,7 @@ pub(crate) fn take_in(
     }
 }
 
-/// Puts "the timer expired" into the inbox whenever the member's deadline has come.
+/// Puts a timer expiry into the inbox whenever the member's deadline passes.
 async fn keep_time(service: Arc<Service>, worker: Arc<Worker>) {
     loop {
         let Some(deadline) = service.deadline.get() else {
@@ -159,7 +159,7 @@ async fn keep_time(service: Arc<Service>, worker: Arc<Worker>) {
         if timeout_at(at, service.earlier.notified()).await.is_err() {
             service.inbox.timer_expired();
             worker.kick.notify_one();
-            service.earlier.notified().await; // the round that follows has set the next deadline
+            service.earlier.notified().await; // until the next round has set a new deadline
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Logins by Kerberos tickets: of clients, and between members.
+//! Kerberos authentication of clients, and between members.
 
 use crate::server::StartError;
 use crate::settings::Settings;
@@ -7,10 +7,10 @@ use sasl::members::Hosts;
 use sasl::{Acceptor, Credentials, Krb5, Place};
 use std::sync::Arc;
 
-/// Has the service check the tickets of clients, if the configuration says so.
+/// Makes the service verify the Kerberos tickets of clients, if that is configured.
 ///
 /// # Errors
-/// If the rules for names cannot be read, or the server has no keys.
+/// If the name mapping rules cannot be parsed, or the server has no keys.
 pub(crate) fn open(settings: &mut Settings) -> Result<(), StartError> {
     let Some(kerberos) = &settings.config.logins.kerberos else { return Ok(()) };
     let config::Kerberos { keytab, realm, rules, removes_host, removes_realm } = kerberos;
@@ -26,10 +26,10 @@ pub(crate) fn open(settings: &mut Settings) -> Result<(), StartError> {
     Ok(())
 }
 
-/// Checks the tickets of members.
+/// An acceptor that verifies the tickets of members.
 ///
 /// # Errors
-/// If this server has no key of `principal`.
+/// If this server has no key for `principal`.
 pub(crate) fn members(
     hosts: &Hosts,
     keytab: &Place,
@@ -47,10 +47,11 @@ fn accept(
     Ok(Arc::new(tickets))
 }
 
-/// The tickets by which this server logs in at members with the name `others`.
+/// The Kerberos credentials with which this server authenticates to members that have the principal
+/// `others`.
 ///
 /// # Errors
-/// If it has no key for them.
+/// If the server has no key to obtain them.
 pub(crate) fn own(
     krb5: &Krb5,
     others: &str,

@@ -1,5 +1,5 @@
-//! In place of logins by Kerberos tickets, in a build without them. The configuration refuses them
-//! before anything here is called.
+//! Stubs for builds without Kerberos. Configuration parsing rejects Kerberos settings before these
+//! are called.
 
 use crate::server::StartError;
 use crate::settings::Settings;

@@ -1,6 +1,6 @@
-//! The tree as a stream for another member, made piece by piece while clients are served.
+//! Streams the tree to another member in chunks, while the server continues to serve clients.
 //!
-//! The tree is locked for one piece at a time, so writes never wait for the whole stream.
+//! The tree is locked for one chunk at a time, so writes never wait for the whole stream.
 
 use crate::hub::Hub;
 use crate::peers::Source;
@@ -16,8 +16,8 @@ pub(crate) struct TreeSource {
 }
 
 impl TreeSource {
-    /// Begins a stream of the tree as it is now. If it `rests`, it leaves time for clients between
-    /// its pieces.
+    /// Starts streaming the current tree. With `rests`, the stream pauses between chunks to leave
+    /// time for clients.
     pub(crate) fn begin(hub: &Arc<Hub>, rests: bool) -> TreeSource {
         let sender = SnapshotSender::new(&hub.tree());
         TreeSource { hub: Arc::clone(hub), sender, rests }

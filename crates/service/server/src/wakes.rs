@@ -1,16 +1,17 @@
 //! Wakes many connections of one worker with one signal.
 //!
-//! To wake a task of another thread takes a system call, and a batch of replies would need one for
-//! each connection. So the thread that answers leaves the wakers here and signals once. A task on
-//! the worker's own thread then wakes the connections, which costs next to nothing there.
-//! Guarantee: each waker that was left is woken, also if others are left at the same time.
+//! Waking a task on another thread takes a system call, and a batch of replies would need one per
+//! connection. So the replying thread queues the wakers here and signals once. A task on the
+//! worker's own thread then wakes the connections, which is nearly free on that thread.
+//!
+//! Guarantee: every queued waker is woken, even if others are queued concurrently.
 
 use crate::sync::lock;
 use std::sync::Mutex;
 use std::task::Waker;
 use tokio::sync::Notify;
 
-/// The wakers that wait for one worker's thread.
+/// The queued wakers for one worker's thread.
 #[derive(Debug, Default)]
 pub(crate) struct Wakes {
     waiting: Mutex<Vec<Waker>>,
@@ -18,21 +19,20 @@ pub(crate) struct Wakes {
 }
 
 impl Wakes {
-    /// Adds a waker. Returns whether it is the first: then the caller has to [`Wakes::signal`]
-    /// later.
+    /// Queues a waker. Returns whether it is the first, in which case the caller must call
+    /// [`Wakes::signal`] later.
     pub(crate) fn leave(&self, waker: Waker) -> bool {
         let mut waiting = lock(&self.waiting);
         waiting.push(waker);
         waiting.len() == 1
     }
 
-    /// Has the worker's thread wake all that were left.
+    /// Has the worker's thread wake all queued wakers.
     pub(crate) fn signal(&self) {
         self.signal.notify_one();
     }
 
-    /// Wakes the connections whose wakers were left, for ever. One task on the worker's thread runs
-    /// this.
+    /// Wakes the queued wakers in an endless loop. One task on the worker's thread runs this.
     pub(crate) async fn run(&self) {
         let mut woken = Vec::new();
         loop {

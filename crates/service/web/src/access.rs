@@ -1,8 +1,8 @@
-//! Decides who may use a port: the checks of `Host`, `Origin` and bearer tokens.
+//! Access control for a port: checks of `Host`, `Origin` and bearer tokens.
 //!
-//! A browser sends requests wherever a page tells it to, also to loopback. It names a foreign page
-//! in `Origin` or `Sec-Fetch-Site`. A page can avoid both by pointing its own DNS name at 127.0.0.1
-//! (DNS rebinding), and then `Host` has that name.
+//! A web page can make a browser send requests to any address, including loopback. The browser
+//! identifies a cross-site page in `Origin` or `Sec-Fetch-Site`. A page can avoid both by pointing
+//! its own DNS name at 127.0.0.1 (DNS rebinding), but then `Host` contains that name.
 
 use crate::tokens::Tokens;
 use axum::http::{StatusCode, header};
@@ -10,16 +10,17 @@ use axum::response::{IntoResponse, Response};
 use std::net::IpAddr;
 use std::sync::{Arc, LazyLock};
 
-/// Who may use a port. By default every program may, and no page of another site.
+/// The access rules of a port. By default all programs are allowed, and web pages of other sites
+/// are not.
 #[derive(Clone, Debug, Default)]
 pub struct Access {
-    /// A request needs one of these, if there are any.
+    /// If set, a request must carry one of these tokens.
     pub tokens: Option<Arc<Tokens>>,
     /// Paths that need no token, such as those of health probes.
     pub public_paths: &'static [&'static str],
-    /// Further names that are accepted in `Host` and `Origin`.
+    /// Additional names that are accepted in `Host` and `Origin`.
     pub hosts: Vec<String>,
-    /// The flag or key that sets `hosts`, for the text of a refusal.
+    /// The flag or key that sets `hosts`, for error messages.
     pub hosts_setting: &'static str,
 }
 
@@ -39,7 +40,7 @@ pub(crate) enum Refusal {
     NoToken,
 }
 
-/// What the headers of a request say about its sender.
+/// What the headers of a request reveal about its sender.
 #[derive(Default)]
 struct Sender<'a> {
     host: Option<&'a str>,
@@ -117,8 +118,8 @@ impl Guard {
 
     fn is_foreign_page(&self, sender: &Sender<'_>) -> bool {
         let Some(origin) = sender.origin else {
-            // Links from a dashboard to a server are common. Some commands act on a GET, so no
-            // page may open a loopback port that way.
+            // Links from a dashboard to a server are common. But some commands take effect on a
+            // GET, so no page may link to a loopback port.
             return sender.is_cross_site && (self.is_loopback || !sender.is_navigation);
         };
         origin.split_once("://").is_none_or(|(_, site)| {
@@ -147,7 +148,7 @@ fn name_in(site: &str) -> &str {
     name.trim_end_matches('.')
 }
 
-/// Whether no stranger can decide where this name leads.
+/// Whether outsiders cannot control what this name resolves to.
 fn is_private(name: &str) -> bool {
     static OWN: LazyLock<Vec<String>> = LazyLock::new(|| {
         let read = |path| std::fs::read_to_string(path).unwrap_or_default();
@@ -161,13 +162,13 @@ fn is_private(name: &str) -> bool {
         || OWN.iter().any(|own| own.eq_ignore_ascii_case(name))
 }
 
-/// For Consul's clients, and for requests whose `Authorization` has a login of ZooKeeper.
+/// For Consul clients, and for requests whose `Authorization` header carries ZooKeeper credentials.
 const TOKEN_HEADERS: [&str; 2] = ["x-consul-token", "x-quorate-token"];
 const PROXY_HEADERS: [&str; 4] = ["forwarded", "via", "x-forwarded-for", "x-forwarded-proto"];
 /// Top-level domains in which the public cannot register names.
 const PRIVATE_DOMAINS: [&str; 6] =
     ["consul", "internal", "local", "localdomain", "localhost", "svc"];
-/// Stands for a value that is not UTF-8. It is no host, origin or token.
+/// Replaces a value that is not UTF-8. It matches no host, origin or token.
 const NOT_TEXT: &str = "not text.invalid";
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
-//! Bodies of requests and answers that are larger than memory should be.
+//! Streaming for request and response bodies that are too large to hold in memory.
 //!
-//! Handlers work with files and decoders on a thread of their own. An [`Upload`] gives such a
-//! thread the body as a [`Read`]; a [`Download`] sends what the thread reads.
+//! Handlers use files and decoders on a blocking thread. An [`Upload`] gives such a thread the
+//! request body as a [`Read`], and a [`Download`] sends the bytes that such a thread reads.
 
 use axum::body::Body;
 use hyper::body::{Body as _, Bytes, Frame};
@@ -13,7 +13,7 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
-/// A body is longer than its handler allows, or has not come in time.
+/// A body is longer than its handler allows, or did not arrive in time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the body is too long, or did not arrive")]
 pub struct TooLarge;
@@ -56,8 +56,8 @@ async fn next(body: &mut Body, idle_max: Duration) -> Option<io::Result<Bytes>> 
     }
 }
 
-/// The body of a request, for a thread that may block. A few pieces wait in memory, and the client
-/// has to wait for the reader.
+/// A request body, for a thread that may block. Only a few chunks are buffered, so a slow reader
+/// applies backpressure to the client.
 #[derive(Debug)]
 pub struct Upload {
     pieces: mpsc::Receiver<io::Result<Bytes>>,
@@ -65,7 +65,7 @@ pub struct Upload {
 }
 
 impl Upload {
-    /// Begins to receive the body. Reading fails if the client sends nothing for `idle_max`.
+    /// Starts receiving the body. Reading fails if the client sends nothing for `idle_max`.
     #[must_use]
     pub fn begin(mut body: Body, idle_max: Duration) -> Upload {
         let (sender, pieces) = mpsc::channel(PIECES_MAX);
@@ -73,7 +73,7 @@ impl Upload {
             while let Some(piece) = next(&mut body, idle_max).await {
                 let is_over = piece.is_err();
                 if sender.send(piece).await.is_err() || is_over {
-                    return; // the reader has enough, or the client is gone
+                    return; // the reader is done, or the client failed
                 }
             }
         });
@@ -95,12 +95,12 @@ impl Read for Upload {
     }
 }
 
-/// The body of an answer that is read piece by piece, as fast as the client takes it.
+/// A response body that is read in chunks, as fast as the client receives it.
 #[derive(Debug)]
 pub struct Download(mpsc::Receiver<io::Result<Bytes>>);
 
 impl Download {
-    /// Sends `len` bytes of `source`, which a thread of its own reads.
+    /// Sends `len` bytes of `source`, which is read on a blocking thread.
     pub fn begin(source: impl Read + Send + 'static, len: u64) -> Body {
         let (sender, pieces) = mpsc::channel(PIECES_MAX);
         let mut source = source.take(len);
@@ -117,7 +117,7 @@ impl Download {
                 };
                 let is_over = piece.is_err();
                 if sender.blocking_send(piece).is_err() || is_over {
-                    return; // the client is gone, or the source
+                    return; // the client left, or the source failed
                 }
             }
         });
@@ -137,7 +137,7 @@ impl hyper::body::Body for Download {
     }
 }
 
-/// The size of the pieces that are read from a file.
+/// The size of the chunks that are read from a file.
 const PIECE_BYTES: usize = 64 << 10;
-/// Pieces that wait for the slower side.
+/// The number of chunks buffered for the slower side.
 const PIECES_MAX: usize = 4;

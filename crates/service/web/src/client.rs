@@ -1,5 +1,5 @@
-//! A blocking client for the commands that call a port. It makes one connection for each request,
-//! and uses neither proxies nor redirects.
+//! A blocking HTTP client for the CLI commands. It opens one connection per request, and supports
+//! neither proxies nor redirects.
 
 use crate::connection::Stream;
 use crate::tokens::TokenError;
@@ -25,7 +25,7 @@ pub struct Client {
     token: Option<String>,
 }
 
-/// Why there is no client.
+/// Why a client could not be created.
 #[derive(Debug, thiserror::Error)]
 pub enum ClientError {
     /// The URL, and what is wrong with it.
@@ -34,7 +34,7 @@ pub enum ClientError {
     /// A file with certificates or a key cannot be used.
     #[error(transparent)]
     Tls(#[from] tls::Error),
-    /// The file with the token cannot be used.
+    /// The token file cannot be used.
     #[error(transparent)]
     Token(#[from] TokenError),
 }
@@ -42,9 +42,9 @@ pub enum ClientError {
 /// A response, whose body is read as it arrives.
 #[derive(Debug)]
 pub struct Received {
-    /// Its status.
+    /// The HTTP status.
     pub status: StatusCode,
-    /// Its headers.
+    /// The response headers.
     pub headers: HeaderMap,
     body: Incoming,
     unread: Bytes,
@@ -68,7 +68,7 @@ impl Client {
         Ok(Client { url, tls, token })
     }
 
-    /// Sends a request whose URI is a path below the client's URL.
+    /// Sends a request whose URI is a path relative to the client's URL.
     ///
     /// # Errors
     /// If the connection fails, or the server is silent for `silence_max`.
@@ -117,7 +117,7 @@ impl Client {
 }
 
 impl Received {
-    /// The body as text, cut off after 64 MiB.
+    /// The body as text, truncated at 64 MiB.
     ///
     /// # Errors
     /// If the connection fails, or the body is not UTF-8.
@@ -140,7 +140,7 @@ impl Read for Received {
     }
 }
 
-/// hyper's errors leave out their cause, such as the alert of a TLS server.
+/// Adds the cause, such as a TLS server's alert, which hyper omits from its error messages.
 fn with_cause(error: &dyn Error) -> io::Error {
     io::Error::other(error.source().map_or(error.to_string(), |cause| format!("{error}: {cause}")))
 }

@@ -1,4 +1,4 @@
-//! One connection: requests in, answers out, within the port's limits.
+//! Serves one HTTP connection within the port's limits.
 
 use crate::access::Guard;
 use crate::express::{self, Express};
@@ -29,24 +29,24 @@ use tokio::time::timeout;
 pub struct Peer {
     /// The client's address.
     pub address: SocketAddr,
-    /// The subject of its certificate, if the port has asked for one and verified it.
+    /// The subject of the client's certificate, if the port requested and verified one.
     pub subject: Option<Arc<str>>,
 }
 
-/// What answers the requests of a port.
+/// The request handlers of a port.
 #[derive(Clone, Debug)]
 pub(crate) struct Answers {
     pub(crate) routes: Router,
     pub(crate) express: Option<Arc<dyn Express>>,
 }
 
-/// A connection after its handshake, if it has one.
+/// A connection after its TLS handshake, if any.
 pub(crate) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
 
-/// Makes the TLS handshake if the port and the client want one. Returns the stream and whether it is
-/// encrypted; `None` if that fails.
+/// Performs the TLS handshake if the port and the client use TLS. Returns the stream and whether it
+/// is encrypted; `None` on failure.
 pub(crate) async fn begin(
     socket: TcpStream,
     peer: &mut Peer,
@@ -146,8 +146,8 @@ pub(crate) async fn serve(
     }
 }
 
-/// Runs two futures until one of them is ready. Returns the result of `main`; `None` if the other
-/// one was first.
+/// Runs two futures until one of them is ready. Returns the result of `main`; `None` if `other`
+/// finished first.
 pub(crate) async fn first<T>(
     main: impl Future<Output = T>,
     other: impl Future<Output = ()>,
@@ -162,6 +162,6 @@ pub(crate) async fn first<T>(
     .await
 }
 
-/// The longest header of a request, and the memory for reading one connection. 16 KiB hold any
-/// header that browsers and proxies send.
+/// The maximum size of a request's headers, and of a connection's read buffer. 16 KiB is enough for
+/// any headers that browsers and proxies send.
 const HEADER_BYTES_MAX: usize = 16 << 10;

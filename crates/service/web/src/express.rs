@@ -1,7 +1,9 @@
-//! The express lane: simple requests are answered at once, and all that came together by one write.
+//! The fast path: simple requests are answered immediately, and pipelined requests with a single
+//! write.
 //!
-//! A port with much to answer names an [`Express`]. Its requests have no body, and wait for nothing.
-//! hyper serves all others: as soon as one of them comes, it takes over the connection for good.
+//! A busy port provides an [`Express`], which handles requests that have no body and never wait.
+//! hyper serves all other requests. When the first of those arrives, hyper takes over the
+//! connection permanently.
 
 use crate::access::Guard;
 use crate::connection::{Stream, first};
@@ -14,22 +16,24 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-/// Answers simple requests of a port without waiting for anything.
+/// Responds to the simple requests of a port without blocking.
 pub trait Express: std::fmt::Debug + Send + Sync {
-    /// Answers a GET for this path and query. Returns whether it has: else the port's routes do.
+    /// Responds to a GET for this path and query. Returns `false` to leave the request to the
+    /// port's routes.
     fn answer(&self, target: &str, reply: &mut Reply) -> bool;
 }
 
-/// Answers on their way to one client.
+/// Buffered responses for one client.
 #[derive(Debug, Default)]
 pub struct Reply {
     bytes: Vec<u8>,
-    /// The header with the time, and the second of its time.
+    /// The cached `date` header, and the second for which it is valid.
     date: (u64, String),
 }
 
 impl Reply {
-    /// Adds a whole answer. A header whose value could end it is left out.
+    /// Adds a complete response. A header whose value contains control characters is omitted,
+    /// because they could end the header.
     pub fn add<'a>(
         &mut self,
         status: u16,
@@ -81,8 +85,8 @@ fn push_number(bytes: &mut Vec<u8>, number: usize) {
     bytes.extend_from_slice(&digits[at..]);
 }
 
-/// Serves a connection until a request comes that is not simple. Returns what has been read and not
-/// answered; `None` if the connection has ended, or the port closes.
+/// Serves a connection until a request arrives that is not simple. Returns the bytes that were read
+/// but not handled; `None` if the connection has ended or the port is closing.
 pub(crate) async fn serve(
     stream: &mut Box<dyn Stream>,
     express: &dyn Express,
@@ -113,7 +117,8 @@ pub(crate) async fn serve(
         };
         send(stream, &mut reply).await.ok()?;
         read.drain(..answered);
-        // The rest of a request comes with the next read, or slowly: then hyper limits its time.
+        // The rest of a partial request usually arrives with the next read. If not, hyper takes
+        // over and enforces its timeout.
         if is_other || (answered == 0 && !read.is_empty()) {
             return Some(read);
         }
@@ -131,17 +136,18 @@ async fn send(stream: &mut Box<dyn Stream>, reply: &mut Reply) -> io::Result<()>
     Ok(())
 }
 
-/// What comes next on a connection.
+/// The next item in a connection's input.
 enum Next<'b> {
     /// A simple request, and its length.
     Request(&'b str, usize),
-    /// The beginning of a request, or nothing.
+    /// An incomplete request, or nothing.
     Part,
     /// Anything else.
     Other,
 }
 
-/// A request that the guard refuses is not simple, so refusals are written in one place.
+/// Parses the next request. A request that the guard rejects is not simple, so that all rejections
+/// are written in one place.
 fn simple<'b>(bytes: &'b [u8], guard: &Guard) -> Next<'b> {
     let mut headers = [EMPTY_HEADER; HEADERS_MAX];
     let mut request = httparse::Request::new(&mut headers);
@@ -160,7 +166,7 @@ fn simple<'b>(bytes: &'b [u8], guard: &Guard) -> Next<'b> {
     }
 }
 
-/// Whether a header says something of the connection, or of a body.
+/// Whether a header affects the connection or announces a body.
 fn is_special(header: &httparse::Header<'_>) -> bool {
     let is_kept = || {
         header.name.eq_ignore_ascii_case("connection")
@@ -171,11 +177,11 @@ fn is_special(header: &httparse::Header<'_>) -> bool {
 
 const SPECIAL: [&str; 7] =
     ["connection", "content-length", "expect", "te", "trailer", "transfer-encoding", "upgrade"];
-/// More of them are for hyper.
+/// Requests with more headers are left to hyper.
 const HEADERS_MAX: usize = 32;
-/// So much is read at once, and is the longest request here.
+/// The size of one read, and the maximum size of a request on the fast path.
 const READ_BYTES: usize = 16 << 10;
-/// So much is collected before it is sent.
+/// Responses are buffered up to this size before they are sent.
 const REPLY_BYTES: usize = 64 << 10;
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! The command line flags that protect a port, and those of the commands that call one.
+//! The command line flags that secure an HTTP port, and the flags of commands that connect to one.
 
 use crate::client::{Client, ClientError};
 use crate::tokens::{self, TokenError, Tokens};
@@ -14,13 +14,13 @@ use tls::{ClientAuth, Format, Options, Store};
 pub struct PortFlags {
     #[command(flatten)]
     identity: Identity,
-    /// PEM file with CAs; HTTP clients need a certificate from one of them
+    /// PEM file with CA certificates; HTTP clients must present a certificate signed by one of them
     #[arg(long, value_name = "FILE", requires = "tls_cert")]
     tls_client_ca: Option<PathBuf>,
-    /// File with bearer tokens, one per line; HTTP requests need one of them
+    /// File with bearer tokens, one per line; HTTP requests must carry one of them
     #[arg(long, value_name = "FILE")]
     token_file: Option<PathBuf>,
-    /// Another name to accept in the Host and Origin headers; may be repeated
+    /// Additional host name to accept in the Host and Origin headers; may be repeated
     #[arg(long, value_name = "NAME")]
     allow_host: Vec<String>,
 }
@@ -43,27 +43,27 @@ struct Identity {
     /// PEM file with the certificate to present in HTTPS
     #[arg(long, value_name = "FILE")]
     tls_cert: Option<PathBuf>,
-    /// PEM file with its private key, if --tls-cert does not have it
+    /// PEM file with the certificate's private key, if --tls-cert does not contain it
     #[arg(long, value_name = "FILE", requires = "tls_cert")]
     tls_key: Option<PathBuf>,
 }
 
-/// Why a file that protects a port cannot be used.
+/// Why a port's certificate or token files cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum ProtectionError {
-    /// One with certificates or a key.
+    /// A certificate or key file cannot be used.
     #[error(transparent)]
     Tls(#[from] tls::Error),
-    /// The one with tokens.
+    /// The token file cannot be used.
     #[error(transparent)]
     Tokens(#[from] TokenError),
 }
 
 impl PortFlags {
-    /// Reads the files. They are read again whenever they change.
+    /// Reads the files. They are reloaded whenever they change.
     ///
     /// # Errors
-    /// If one cannot be used.
+    /// If a file cannot be used.
     pub fn open(&self) -> Result<(Speaks, Access), ProtectionError> {
         let access = Access {
             tokens: self.token_file.as_deref().map(Tokens::open).transpose()?,
@@ -81,10 +81,11 @@ impl PortFlags {
 }
 
 impl ClientFlags {
-    /// A client of the port at this URL. The flags override the stores of `tls`.
+    /// Creates a client for this URL. The flags override the key store and the trust store of
+    /// `tls`.
     ///
     /// # Errors
-    /// If the URL is none, or a file cannot be used.
+    /// If the URL is invalid, or a file cannot be used.
     pub fn client(&self, url: &str, tls: Option<Options>) -> Result<Client, ClientError> {
         let tokens = self.token_file.as_deref().map(tokens::at_least_one).transpose()?;
         let has_tls_flags = self.tls_ca.is_some() || self.identity.tls_cert.is_some();
@@ -124,7 +125,7 @@ fn system_cas() -> Option<Store> {
     std::env::var_os("SSL_CERT_FILE").map(PathBuf::from).or(usual).map(pem)
 }
 
-/// Where Debian, Red Hat, SUSE and Alpine keep them.
+/// The locations of the system CA bundle on Debian, Red Hat, SUSE and Alpine.
 const SYSTEM_CAS: [&str; 4] = [
     "/etc/ssl/certs/ca-certificates.crt",
     "/etc/pki/tls/certs/ca-bundle.crt",

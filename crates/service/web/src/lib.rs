@@ -1,15 +1,17 @@
-//! The one HTTP stack: opens ports with limits, and serves routes on them.
+//! The HTTP stack for all of Quorate's ports: opens ports with limits, and serves routes on them.
 //!
-//! [`Web`] has threads of its own for all ports, so no HTTP request ever holds up a worker of the
-//! server. A handler that waits for a disk, or computes for long, belongs into [`blocking`]. Many small
-//! reads are for an [`Express`].
+//! [`Web`] serves all ports on its own threads. A handler that waits for the disk or computes for a
+//! long time belongs in [`blocking`]. For many small reads, use an [`Express`].
 //!
-//! No request reaches a route before it has passed the port's [`Access`]. [`PortFlags`] and
-//! [`ClientFlags`] give every command the same flags for TLS and tokens.
+//! [`PortFlags`] and [`ClientFlags`] give every command the same flags for TLS and tokens.
 //!
-//! Guarantee: memory is bounded, whatever clients do. A port has a fixed number of connections, and
-//! a new client gets the place of the one that has been silent for longest. Headers have to come in
-//! time, and a client has to take its answer.
+//! # Invariants
+//!
+//! - No HTTP request runs on a worker thread of the server, so none can block a worker.
+//! - No request reaches a route before it has passed the port's [`Access`] checks.
+//! - Memory is bounded, whatever clients do. A port has a fixed number of connections, and when all
+//!   are in use, a new client evicts the connection that has been idle longest. Clients must send
+//!   their headers and read their responses within a timeout.
 
 mod access;
 mod body;

@@ -14,39 +14,40 @@ use tokio::sync::watch;
 /// A port, and its limits.
 #[derive(Clone, Debug)]
 pub struct Port {
-    /// What it is for, in the log: `admin server`.
+    /// The port's name in log messages, such as `admin server`.
     pub name: &'static str,
     /// A host name or an IP address of this machine; `0.0.0.0` for all IPv4 addresses.
     pub address: String,
-    /// The port; 0 for any that is free.
+    /// The port number; 0 for any free port.
     pub port: u16,
-    /// A connection is closed when nothing has moved on it for so long. The header of a request has
-    /// to come within this time, too.
+    /// The idle timeout: a connection is closed after this long without traffic. A request's
+    /// headers must also arrive within this time.
     pub idle_max: Duration,
-    /// The most connections at a time. When all are taken, a new one gets the place of that which
-    /// has been silent for longest.
+    /// The maximum number of concurrent connections. When all are in use, a new connection evicts
+    /// the one that has been idle longest.
     pub connections_max: usize,
     /// Whether connections are encrypted.
     pub speaks: Speaks,
-    /// Who may use it.
+    /// The access rules.
     pub access: Access,
 }
 
-/// What a port speaks.
+/// Whether a port accepts plaintext, TLS or both.
 #[derive(Clone, Debug)]
 pub enum Speaks {
     /// Plain text only.
     Plain,
     /// TLS only.
     Tls(Arc<tls::Server>),
-    /// Both: the first byte of a connection tells which.
+    /// Both, distinguished by the first byte of a connection.
     Both(Arc<tls::Server>),
 }
 
 impl Port {
-    /// Connections at a time for ports that people and monitoring use. Each may take some 50 KiB.
+    /// The connection limit for ports that operators and monitoring use. Each connection may use
+    /// about 50 KiB.
     pub const CONNECTIONS_MAX: usize = 256;
-    /// The time for silent connections that Jetty has by default.
+    /// Jetty's default idle timeout.
     pub const IDLE_MAX: Duration = Duration::from_secs(30);
 
     /// What is unsafe about this port if other hosts can reach it.
@@ -97,7 +98,7 @@ pub(crate) fn bind(port: &Port) -> Result<(TcpListener, SocketAddr), OpenError> 
 
 fn listen(address: SocketAddr) -> io::Result<TcpListener> {
     let socket = if address.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
-    // Connections that have just ended do not keep a port from the next process.
+    // Recently closed connections must not prevent the next process from binding the port.
     socket.set_reuseaddr(true)?;
     socket.bind(address)?;
     socket.listen(BACKLOG)
@@ -154,7 +155,7 @@ async fn accept(
                 });
             }
             Err(error) => {
-                // Usually the process has no more file descriptors.
+                // Usually the process is out of file descriptors.
                 tracing::warn!(port = port.name, %error, "no connection could be accepted");
                 tokio::time::sleep(ACCEPT_PAUSE).await;
             }
@@ -162,12 +163,12 @@ async fn accept(
     }
 }
 
-/// Whether only this machine reaches an address.
+/// Whether an address is reachable only from this machine.
 pub(crate) fn is_local(address: SocketAddr) -> bool {
     address.ip().to_canonical().is_loopback()
 }
 
-/// Gives a connection to the thread that is to serve it.
+/// Moves a connection to the thread that will serve it.
 fn moved(socket: TcpStream, runtime: &Handle) -> io::Result<TcpStream> {
     if runtime.id() == Handle::current().id() {
         return Ok(socket);
@@ -177,8 +178,8 @@ fn moved(socket: TcpStream, runtime: &Handle) -> io::Result<TcpStream> {
     TcpStream::from_std(socket)
 }
 
-/// Connections that wait to be accepted. All clients of a process that starts again come at once, and
-/// one too many tries again after a second. The system may allow fewer.
+/// The listen backlog. When a process restarts, all its clients reconnect at once, and a client
+/// that overflows the backlog retries only after a second. The system may impose a lower limit.
 const BACKLOG: u32 = 4096;
-/// A pause after a failed accept, which would otherwise fail again at once.
+/// The pause after a failed accept, which would otherwise fail again immediately.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);

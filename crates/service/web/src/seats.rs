@@ -1,7 +1,7 @@
-//! The connections of a port, of which there is a fixed number.
+//! The fixed number of connection slots ("seats") of a port.
 //!
-//! When all seats are taken, a newcomer gets that of the connection which has been silent for
-//! longest. So clients that open connections and say nothing cannot keep others out.
+//! When all seats are taken, a new connection evicts the connection that has been idle longest. So
+//! clients that open connections and send nothing cannot lock out other clients.
 
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -16,29 +16,29 @@ pub(crate) struct Seats {
     began: Instant,
 }
 
-/// What the seats know of one connection.
+/// The activity of one connection.
 #[derive(Debug)]
 struct Place {
     began: Instant,
-    /// When something last moved on it, in milliseconds after `began`.
+    /// The time of the last traffic, in milliseconds after `began`.
     last_ms: AtomicU64,
-    /// Requests that are being answered.
+    /// The number of requests in progress.
     at_work: AtomicU32,
     given_up: Notify,
 }
 
-/// The seat of one connection, until this is dropped.
+/// The seat of one connection. It is released on drop.
 #[derive(Debug)]
 pub(crate) struct Seat {
     seats: Arc<Seats>,
     place: Arc<Place>,
 }
 
-/// Notes when a connection does something.
+/// Records a connection's activity.
 #[derive(Clone, Debug)]
 pub(crate) struct Pulse(Arc<Place>);
 
-/// A request that is being answered, until this is dropped.
+/// Marks a request as in progress until dropped.
 #[derive(Debug)]
 pub(crate) struct AtWork(Arc<Place>);
 
@@ -47,7 +47,7 @@ impl Seats {
         Seats { max, taken: Mutex::default(), began: Instant::now() }
     }
 
-    /// Takes a seat. `None` if all connections are busy.
+    /// Takes a seat, evicting an idle connection if necessary. `None` if all connections are busy.
     pub(crate) fn take(self: &Arc<Seats>) -> Option<Seat> {
         let mut taken = self.lock();
         if taken.len() >= self.max {
@@ -87,7 +87,7 @@ impl Place {
 }
 
 impl Seat {
-    /// Waits until the seat is given to another connection.
+    /// Waits until this connection is evicted.
     pub(crate) async fn given_up(&self) {
         self.place.given_up.notified().await;
     }
@@ -104,12 +104,12 @@ impl Drop for Seat {
 }
 
 impl Pulse {
-    /// Notes that bytes have moved.
+    /// Records that bytes were transferred.
     pub(crate) fn moved(&self) {
         self.0.moved();
     }
 
-    /// Notes that a request is being answered. Such a connection keeps its seat.
+    /// Records that a request is in progress. Such a connection is not evicted.
     pub(crate) fn work(&self) -> AtWork {
         self.0.at_work.fetch_add(1, Ordering::Relaxed);
         AtWork(Arc::clone(&self.0))
@@ -123,6 +123,6 @@ impl Drop for AtWork {
     }
 }
 
-/// A connection keeps its seat for at least so long after something has moved: a client that has
-/// just connected needs time to send its request.
+/// The minimum idle time before a connection can be evicted. A client that has just connected needs
+/// time to send its request.
 const SILENT_MIN: Duration = Duration::from_millis(250);

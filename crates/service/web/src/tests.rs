@@ -1,4 +1,4 @@
-//! Ports under clients that are slow, silent, many or wrong.
+//! Tests of ports with slow, silent, numerous or misbehaving clients.
 
 use crate::{Access, Download, Express, Peer, Port, Reply, Speaks, Upload, Web, blocking, collect};
 use axum::Router;
@@ -61,11 +61,11 @@ fn started(connections_max: usize) -> (Web, SocketAddr) {
     (web, address)
 }
 
-/// What comes until the server closes the connection.
+/// Reads until the server closes the connection.
 fn rest(mut socket: TcpStream) -> String {
     let mut answer = Vec::new();
     socket.set_read_timeout(Some(Duration::from_mins(1))).unwrap();
-    // A reset is an end, too: the server may close before it has read everything.
+    // A reset also counts as the end: the server may close before it has read everything.
     let _ = socket.read_to_end(&mut answer);
     String::from_utf8_lossy(&answer).into_owned()
 }
@@ -97,7 +97,7 @@ fn requests_are_answered_until_the_stop() {
 fn those_who_say_nothing_make_room_for_others() {
     let (_web, address) = started(3);
     let silent: Vec<TcpStream> = (0..20).map(|_| TcpStream::connect(address).unwrap()).collect();
-    // A port this small is full of newcomers for a moment: they keep their seats for so long.
+    // A port this small is briefly full of new connections, which cannot be evicted yet.
     thread::sleep(IDLE * 2 / 3);
     assert!(ask(address, GET).starts_with("HTTP/1.1 200"));
     silent.into_iter().for_each(|socket| assert_eq!(rest(socket), ""));
@@ -139,7 +139,7 @@ fn a_client_that_takes_nothing_is_left_and_holds_nobody_up() {
     assert!(all.len() as u64 > LARGE && all.starts_with("HTTP/1.1 200"));
 }
 
-/// What a client with TLS, which takes any certificate, gets on a port.
+/// The response that a TLS client gets from a port. The client does not verify the server's name.
 fn ask_by_tls(address: SocketAddr) -> Option<String> {
     let trusted = concat!(env!("CARGO_MANIFEST_DIR"), "/../../security/tls/testdata/trust.pem");
     let trust_store = Some(tls::Store::at(trusted));
@@ -181,13 +181,13 @@ fn hundreds_of_clients_may_come_at_once() {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let _inside = runtime.enter();
     let (_listener, address) = crate::listener::bind(&port(0, 500)).unwrap();
-    // Nobody accepts them.
+    // The connections are never accepted.
     let connect = |_| TcpStream::connect_timeout(&address, Duration::from_millis(900));
     let waiting: Vec<TcpStream> = (0..500).map_while(|n| connect(n).ok()).collect();
     assert_eq!(waiting.len(), 500);
 }
 
-/// Answers what begins with `/quick`.
+/// Handles the paths that begin with `/quick`.
 #[derive(Debug)]
 struct Quick;
 

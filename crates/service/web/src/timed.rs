@@ -1,6 +1,6 @@
-//! A socket whose writes fail when the client takes nothing for too long.
+//! A socket whose writes time out when the client stops reading.
 //!
-//! Reads need no such limit here: hyper has one for headers, and [`crate::Upload`] one for bodies.
+//! Reads need no timeout here: hyper has one for headers, and [`crate::Upload`] has one for bodies.
 
 use crate::seats::Pulse;
 use std::future::Future;
@@ -11,13 +11,13 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Sleep, sleep};
 
-/// The socket.
+/// A socket with a write timeout.
 #[derive(Debug)]
 pub(crate) struct Timed<S> {
     socket: S,
     idle_max: Duration,
     pulse: Pulse,
-    /// Runs while a write waits.
+    /// The timer that runs while a write is blocked.
     waiting: Option<Pin<Box<Sleep>>>,
 }
 
@@ -26,7 +26,7 @@ impl<S> Timed<S> {
         Timed { socket, idle_max, pulse, waiting: None }
     }
 
-    /// Turns a write that has waited for too long into an error.
+    /// Turns a write that has been blocked for too long into an error.
     fn limited<T>(
         &mut self,
         cx: &mut Context<'_>,

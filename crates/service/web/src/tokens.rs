@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-/// The tokens of a file: one on each line, apart from empty lines and those that begin with `#`.
+/// The tokens in a file, one per line. Empty lines and lines that begin with `#` are ignored.
 #[derive(Debug)]
 pub struct Tokens {
     path: PathBuf,
@@ -17,13 +17,13 @@ pub struct Tokens {
 
 #[derive(Debug)]
 struct State {
-    /// Only digests are compared, so the time of a comparison tells nothing about a token.
+    /// Only digests are compared, so the timing of a comparison reveals nothing about a token.
     digests: BTreeSet<[u8; 32]>,
     read_at: Instant,
     is_failing: bool,
 }
 
-/// Why a token file cannot be used. The text has no token.
+/// Why a token file cannot be used. The message never contains a token.
 #[derive(Debug, thiserror::Error)]
 #[error("the token file {}: {cause}", path.display())]
 pub struct TokenError {
@@ -53,7 +53,7 @@ impl Tokens {
 }
 
 impl State {
-    /// An empty file revokes all tokens. One that cannot be read changes nothing.
+    /// An empty file revokes all tokens. An unreadable file changes nothing.
     fn reload(&mut self, path: &Path) {
         let read = read(path).map(|tokens| digests(&tokens));
         let was_failing = std::mem::replace(&mut self.is_failing, read.is_err());
@@ -69,7 +69,7 @@ impl State {
     }
 }
 
-/// The tokens of a file that must have some.
+/// Reads a file that must contain at least one token.
 pub(crate) fn at_least_one(path: &Path) -> Result<Vec<String>, TokenError> {
     let none = || TokenError { path: path.to_owned(), cause: io::Error::other("it has no token") };
     Some(read(path)?).filter(|tokens| !tokens.is_empty()).ok_or_else(none)
@@ -100,9 +100,9 @@ fn digests(tokens: &[String]) -> BTreeSet<[u8; 32]> {
     tokens.iter().map(|token| Sha256::digest(token).into()).collect()
 }
 
-/// A request reads the file again if it was last read this long ago.
+/// A request reloads the file if it was last read at least this long ago.
 const RELOAD_AFTER: Duration = Duration::from_secs(1);
-/// Room for ten thousand tokens.
+/// Enough for ten thousand tokens.
 const FILE_SIZE_MAX: u64 = 1 << 20;
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! The threads that serve all HTTP ports, from their start to their stop.
+//! The threads that serve all HTTP ports, and their lifecycle.
 
 use crate::connection::Answers;
 use crate::express::Express;
@@ -15,26 +15,27 @@ use tokio::sync::watch;
 /// All HTTP ports of a process. Dropping it stops them as [`Web::stop`] does.
 #[derive(Debug)]
 pub struct Web {
-    /// One for each thread. The first one accepts connections, and all take turns to serve them.
+    /// One runtime per thread. The first accepts connections, which are assigned to all of them
+    /// round-robin.
     runtimes: Arc<[Handle]>,
-    /// True as soon as the ports close. When the threads have gone, nobody listens to it any more.
+    /// Set to true when the ports close. It has no receivers left once the threads have exited.
     stopping: Arc<watch::Sender<bool>>,
     threads: Vec<JoinHandle<()>>,
 }
 
 impl Web {
-    /// Starts one thread. That is enough for people and monitoring. No port is open yet.
+    /// Starts one thread, which is enough for operators and monitoring. No port is open yet.
     ///
     /// # Errors
-    /// If the system gives no thread.
+    /// If the thread cannot be spawned.
     pub fn start() -> io::Result<Web> {
         Web::with_threads(1)
     }
 
-    /// Starts so many threads, for ports that programs ask all the time.
+    /// Starts `count` threads, for ports with heavy traffic from programs.
     ///
     /// # Errors
-    /// If the system gives no threads.
+    /// If a thread cannot be spawned.
     pub fn with_threads(count: usize) -> io::Result<Web> {
         let stopping = Arc::new(watch::Sender::new(false));
         let (mut runtimes, mut threads) = (Vec::new(), Vec::new());
@@ -48,23 +49,23 @@ impl Web {
             let told = Arc::clone(&stopping);
             threads.push(thread::Builder::new().name("http".to_owned()).spawn(move || {
                 runtime.block_on(run(&told));
-                // A command that still runs must not hold up the end of the process.
+                // A command that is still running must not delay the exit of the process.
                 runtime.shutdown_background();
             })?);
         }
         Ok(Web { runtimes: runtimes.into(), stopping, threads })
     }
 
-    /// Opens a port and serves `routes` on it. Returns the address, with the real port if 0 was
-    /// asked for.
+    /// Opens a port and serves `routes` on it. Returns the address, with the actual port if 0 was
+    /// requested.
     ///
     /// # Errors
-    /// If the address does not exist, or another process has the port.
+    /// If the address does not exist, or another process is using the port.
     pub fn open(&self, port: Port, routes: Router) -> Result<SocketAddr, OpenError> {
         self.open_for(port, Answers { routes, express: None })
     }
 
-    /// The same with an express lane for simple requests.
+    /// Like [`Web::open`], with a fast path for simple requests.
     ///
     /// # Errors
     /// As for [`Web::open`].
@@ -89,7 +90,7 @@ impl Web {
         Ok(address)
     }
 
-    /// Closes all ports. Answers that are under way have a second to leave.
+    /// Closes all ports. Responses in flight get one second to complete.
     pub fn stop(mut self) {
         self.end();
     }
@@ -112,16 +113,16 @@ impl Drop for Web {
 
 async fn run(stopping: &watch::Sender<bool>) {
     let mut told = stopping.subscribe();
-    let _ = told.wait_for(|stopping| *stopping).await; // an error means that the sender is gone
+    let _ = told.wait_for(|stopping| *stopping).await; // fails only if the sender is dropped
     drop(told);
-    // Each port and each connection listens to `stopping` for as long as it lives.
+    // Each port and each connection holds a receiver of `stopping` until it ends.
     let _ = tokio::time::timeout(STOP_MAX, stopping.closed()).await;
 }
 
-/// Runs work that may take long on a thread of its own, so that other requests go on.
+/// Runs slow work on a separate thread, so that it does not block other requests.
 ///
 /// # Panics
-/// If the work panics. That ends the connection, and nothing else.
+/// If the work panics. That ends only the connection.
 pub async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
     match tokio::task::spawn_blocking(work).await {
         Ok(result) => result,
@@ -129,8 +130,8 @@ pub async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'stat
     }
 }
 
-/// Requests that compute or wait for the disk at the same time; further ones wait. Each may hold
-/// the text of a large answer, so this bounds memory.
+/// The maximum number of requests that compute or wait for the disk concurrently; further requests
+/// queue. Each may hold the text of a large response, so this bounds memory.
 const BLOCKING_THREADS_MAX: usize = 8;
-/// How long a stop waits for answers that are under way.
+/// How long a shutdown waits for responses in flight.
 const STOP_MAX: Duration = Duration::from_secs(1);

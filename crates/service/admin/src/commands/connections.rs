@@ -1,4 +1,4 @@
-//! The clients' connections.
+//! Commands about client connections.
 
 use super::server::statistics as server_statistics;
 use crate::json::{Json, Object};
@@ -9,7 +9,7 @@ pub(super) fn full(facts: &mut Facts) -> Object {
     listed(Object::default(), &facts.connections(), one)
 }
 
-/// As `server_stats`, with the connections in short.
+/// The output of `server_stats`, plus a summary of each connection.
 pub(super) fn statistics(facts: &mut Facts) -> Object {
     let answer = server_statistics(facts);
     listed(answer, &facts.connections(), brief)
@@ -26,7 +26,7 @@ fn listed(answer: Object, all: &[Connection], show: fn(&Connection) -> Object) -
 }
 
 fn brief(connection: &Connection) -> Object {
-    // The operations of Java's selector: 1 is reading, 4 is writing.
+    // The interest bits of Java's selector: 1 is read, 4 is write.
     let interest = match connection.interest {
         Interest::None => 0,
         Interest::Read => 1,

@@ -1,4 +1,4 @@
-//! The server's place in its ensemble.
+//! Commands about the server's role in its ensemble.
 
 use super::Asked;
 use crate::json::Object;
@@ -46,8 +46,8 @@ fn line(server: &Server, own: Option<String>) -> Object {
         .with("learner_type", "participant")
 }
 
-/// The observers that serve clients by this server. ZooKeeper also counts the packets of each; only
-/// their ids are known here.
+/// The observers that are synchronized with this server. ZooKeeper also reports packet counts for
+/// each observer; Quorate reports only their ids.
 pub(super) fn observers(facts: &mut Facts) -> Object {
     let observers = among_others(facts).map(|status| status.observers.clone()).unwrap_or_default();
     let one = |id: &base::NodeId| Object::default().with("sid", id.0);
@@ -56,7 +56,7 @@ pub(super) fn observers(facts: &mut Facts) -> Object {
         .with("observers", observers.iter().map(one).collect::<Vec<_>>())
 }
 
-/// Nothing is counted for each observer, so there is nothing to reset.
+/// There are no per-observer counters, so there is nothing to reset.
 pub(super) fn reset_observers(_: &mut Facts) -> Object {
     Object::default()
 }
@@ -85,8 +85,8 @@ pub(super) fn zab_state(asked: &mut Asked<'_>) -> Object {
         .with("zabstate", phase(status))
 }
 
-/// The addresses of a server's line. Which of them can be reached is not tried out here: the first
-/// stands for those.
+/// The addresses in a server's configuration line. Reachability is not tested: the first address is
+/// reported as the reachable one.
 fn addresses(server: &Server, port: fn(&wire::quorum::PeerAddress) -> u16) -> Object {
     let all = server.addresses();
     let shown: Vec<String> = all.iter().map(|address| at(&address.host, port(address))).collect();
@@ -129,7 +129,7 @@ fn own_client_address(facts: &Facts) -> String {
     at(listen.address.as_deref().unwrap_or("0.0.0.0"), listen.port)
 }
 
-/// An address in one word, with brackets around one of IPv6.
+/// Formats `host:port`, with brackets around an IPv6 address.
 fn at(host: &str, port: u16) -> String {
     let is_bare_v6 = host.contains(':') && !host.starts_with('[');
     if is_bare_v6 { format!("[{host}]:{port}") } else { format!("{host}:{port}") }

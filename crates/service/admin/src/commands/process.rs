@@ -1,4 +1,5 @@
-//! The process and its settings: commands that also answer while no clients are served.
+//! Commands about the process and its settings. They also run while the server is not serving
+//! clients.
 
 use super::Asked;
 use crate::json::{Json, Object};

@@ -1,4 +1,4 @@
-//! What the server is and has done: configuration, statistics, sessions, digests, snapshots.
+//! Commands about the server's state: configuration, statistics, sessions, digests, snapshots.
 
 use crate::json::{Json, Object};
 use four_letter_words::{Mode, Sessions, Source};

@@ -1,4 +1,4 @@
-//! Watches of data.
+//! Commands about data watches.
 
 use crate::json::Object;
 use four_letter_words::Source;

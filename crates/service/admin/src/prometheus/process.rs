@@ -1,8 +1,8 @@
-//! Figures of the process, under the names that all of Prometheus' clients have.
+//! Process metrics, under the standard names of Prometheus client libraries.
 
 use std::fs;
 
-/// The lines. What the system does not tell is left out.
+/// Renders the metrics. Values that the operating system does not report are omitted.
 pub(super) fn figures() -> String {
     let read = |path: &str| fs::read_to_string(path).unwrap_or_default();
     let stat = read("/proc/self/stat");
@@ -40,10 +40,10 @@ struct Figures {
 }
 
 impl Figures {
-    /// Reads `/proc/self/stat` (see proc(5)) and `/proc/self/limits`. `boot` is the system's start,
-    /// in seconds since 1970.
+    /// Parses `/proc/self/stat` (see proc(5)) and `/proc/self/limits`. `boot` is the system's boot
+    /// time, in seconds since 1970.
     fn parse(stat: &str, boot: Option<f64>, limits: &str) -> Figures {
-        // The second field is the program's name, which may have blanks and brackets.
+        // The second field is the program name, which may contain spaces and parentheses.
         let fields = stat.rsplit_once(')').map(|(_, rest)| rest).unwrap_or_default();
         let fields: Vec<&str> = fields.split_whitespace().collect();
         let field = |number: usize| fields.get(number - 3)?.parse::<f64>().ok();
@@ -60,9 +60,9 @@ impl Figures {
     }
 }
 
-/// Linux shows times in hundredths of a second on every machine.
+/// Linux reports times in hundredths of a second on every machine.
 const TICKS: f64 = 100.0;
-/// The size of a page on the machines that have releases.
+/// The page size on the platforms for which releases are built.
 const PAGE_BYTES: f64 = 4096.0;
 
 #[cfg(test)]

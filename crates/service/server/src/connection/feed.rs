@@ -1,5 +1,5 @@
-//! Feeding: cuts the bytes that were read into frames, and gives these to the connection's core, a
-//! batch for each time that the tree is locked.
+//! Splits received bytes into frames and feeds them to the connection's core, one batch per
+//! acquisition of the tree lock.
 
 use super::ConnectionTask;
 use crate::counters::Counters;
@@ -19,7 +19,7 @@ thread_local! {
     static SUBMISSIONS: RefCell<Submissions> = RefCell::default();
 }
 
-/// What becomes of the connection after a batch of frames.
+/// Whether the connection continues after a batch of frames.
 pub(super) enum Fed {
     GoOn,
     /// The connection is closed without a reply.
@@ -28,9 +28,9 @@ pub(super) enum Fed {
 
 /// Why a batch of frames ended.
 enum Cut {
-    /// The next frame is not complete: the input must have this many bytes.
+    /// The next frame is incomplete: the input must reach this many bytes.
     Incomplete(usize),
-    /// The connection takes no more for now, or the batch is full.
+    /// The connection accepts no more frames for now, or the batch is full.
     Paused,
     /// A four-letter word with its argument.
     Word(Word, Vec<u8>),
@@ -39,12 +39,12 @@ enum Cut {
 }
 
 impl ConnectionTask {
-    /// Feeds the bytes that an earlier read left over or, if there are none, `fresh`.
+    /// Feeds the bytes left over from an earlier read or, if there are none, `fresh`.
     pub(super) fn feed(&mut self, fresh: &[u8]) -> Fed {
         let mut input = std::mem::take(&mut self.input);
         let bytes = if input.is_empty() { fresh } else { &input };
         let (consumed, cut) = SUBMISSIONS.with_borrow_mut(|to| {
-            to.clear(); // a panic may have left some
+            to.clear(); // a panic may have left submissions behind
             self.cut(bytes, to)
         });
         if input.is_empty() {
@@ -64,8 +64,8 @@ impl ConnectionTask {
     }
 
     fn cut(&mut self, bytes: &[u8], submissions: &mut Submissions) -> (usize, Cut) {
-        // Borrowed, not cloned: a clone would change a reference count that all workers share, and
-        // its cache line would travel between their cores.
+        // Borrowed, not cloned: a clone would modify a reference count that all workers share, and
+        // its cache line would bounce between their cores.
         let ConnectionTask { service, worker, entry, frames, remote, large, penalty, .. } = self;
         let tree = service.hub.tree();
         let mut state = entry.lock();
@@ -91,7 +91,7 @@ impl ConnectionTask {
             tracing::warn!(%remote, reason, "a client has not proved who it is");
             penalty.begin();
         }
-        // While the connection is still locked, so that its requests stay in their order.
+        // Submit while the connection is still locked, so that its requests stay in order.
         if !submissions.is_empty() {
             service.inbox.submit(submissions);
             worker.kick.notify_one();
@@ -102,8 +102,8 @@ impl ConnectionTask {
     fn answer(&mut self, word: Word, argument: &[u8]) {
         tracing::debug!("Processing {} command from {}", word.name(), self.remote);
         {
-            // A four-letter word and its answer count as packets of both the connection and the
-            // server. Nothing that follows the word is read, which `cons` and `stat` show as well.
+            // A four-letter word and its response count as packets of both the connection and the
+            // server. Input after the word is not read, which `cons` and `stat` also show.
             let connection = &mut self.entry.lock().connection;
             connection.stats.received += 1;
             connection.close();
@@ -119,7 +119,7 @@ impl ConnectionTask {
     }
 }
 
-/// The parts of a connection's task that cutting needs while others are borrowed.
+/// The fields of a connection task that frame splitting needs while the other fields are borrowed.
 struct Cutter<'a> {
     service: &'a Service,
     frames: &'a mut Frames,
@@ -201,8 +201,8 @@ impl Cutter<'_> {
         }
     }
 
-    /// Whether a client has seen a later zxid than this server has, which is logged. Such a client is
-    /// closed without a reply, so that it tries another server.
+    /// Checks whether the client has seen a later zxid than this server, and logs it if so. Such a
+    /// connection is closed without a reply, so that the client tries another server.
     fn is_future(&self, frame: &[u8], last: Zxid) -> bool {
         let seen = Zxid(long_at(frame, LAST_ZXID_AT));
         if seen > last {
@@ -216,7 +216,7 @@ impl Cutter<'_> {
         seen > last
     }
 
-    /// How many tokens of the throttle a connect request costs.
+    /// The cost of a connect request in connection throttle tokens.
     fn tokens(&self, frame: &[u8]) -> u32 {
         let throttle = &self.service.settings.config.limits.connection_throttle;
         match (throttle.weights, long_at(frame, SESSION_ID_AT) != 0) {
@@ -230,7 +230,7 @@ impl Cutter<'_> {
     }
 }
 
-/// A number in a connect request; 0 if the request is too short.
+/// Reads the `i64` at offset `at` of a connect request; 0 if the request is too short.
 fn long_at(frame: &[u8], at: usize) -> i64 {
     let bytes = frame.get(at..).and_then(|rest| rest.first_chunk::<8>());
     bytes.map_or(0, |bytes| i64::from_be_bytes(*bytes))
@@ -242,7 +242,7 @@ fn is_word(head: [u8; 4]) -> bool {
 
 fn word(head: [u8; 4], bytes: &[u8], whitelist: &four_letter_words::Whitelist) -> (usize, Cut) {
     let Some(word) = Word::parse(&head) else { return (0, Cut::Refused) };
-    // The refusal does not wait for an argument.
+    // A word that is not whitelisted is rejected without waiting for its argument.
     let end = head.len() + if whitelist.allows(word) { word.argument_size() } else { 0 };
     match bytes.get(head.len()..end) {
         Some(argument) => (end, Cut::Word(word, argument.to_vec())),
@@ -251,8 +251,8 @@ fn word(head: [u8; 4], bytes: &[u8], whitelist: &four_letter_words::Whitelist) -
 }
 
 /// The watch table and the worker's counters. The table is locked only when a request needs it,
-/// because all workers share it. The counters are locked from the start: only a merge of all
-/// figures wants them as well.
+/// because all workers share it. The counters are locked up front, because only the merging of
+/// metrics contends for them.
 struct LazyWatches<'a> {
     hub: &'a Hub,
     guard: Option<MutexGuard<'a, Watches>>,
@@ -269,10 +269,10 @@ impl WatchSource for LazyWatches<'_> {
     }
 }
 
-/// The most frames of a batch. The tree stays locked for all of them, and the member has to wait
-/// until it can apply the next write.
+/// The maximum number of frames per batch. The tree stays locked for the whole batch, which delays
+/// the member in applying the next write.
 const FRAMES_MAX: usize = 128;
-/// Offset in a connect request, after the version.
+/// Offset in a connect request, after the protocol version.
 const LAST_ZXID_AT: usize = 4;
-/// Offset in a connect request, after the version, the last zxid and the time-out.
+/// Offset in a connect request, after the protocol version, the last zxid and the timeout.
 const SESSION_ID_AT: usize = 16;

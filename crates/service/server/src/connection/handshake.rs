@@ -1,9 +1,11 @@
-//! TLS handshakes with clients, before their connections begin.
+//! TLS handshakes with clients, which run before the connection task starts.
 //!
-//! A handshake takes a thousand times the work of a request, and whoever connects can ask for it. So
-//! handshakes have threads of their own, and a worker gets a connection only when it is encrypted.
-//! Guarantee: a client that stalls, sends nonsense or shows no good certificate costs one of the
-//! connections that its address may have, and some kilobytes, for [`PATIENCE`] at most.
+//! A handshake costs a thousand times as much as a request, and any client that connects can
+//! trigger one. Handshakes therefore run on dedicated threads, and a worker receives a connection
+//! only once it is encrypted.
+//!
+//! Guarantee: a client that stalls, sends garbage or presents no valid certificate costs one of the
+//! connections allowed for its address and a few kilobytes, for at most [`PATIENCE`].
 
 use super::ConnectionTask;
 use super::stream::Stream;
@@ -22,7 +24,7 @@ use tokio::net::TcpStream;
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::time::timeout;
 
-/// What the handshakes of all clients share.
+/// State shared by the handshakes of all clients.
 pub(crate) struct Handshakes {
     pub(crate) tls: tls::Server,
     /// `None` once the server stops.
@@ -33,7 +35,7 @@ pub(crate) struct Handshakes {
     log: Mutex<Quiet>,
 }
 
-/// Why the server cannot do handshakes.
+/// Why handshake handling could not be started.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum HandshakesError {
     #[error(transparent)]
@@ -43,7 +45,7 @@ pub(crate) enum HandshakesError {
 }
 
 impl Handshakes {
-    /// Reads the certificates for clients, and starts the threads.
+    /// Loads the certificates for client connections, and starts the handshake threads.
     pub(crate) fn start(config: &Config) -> Result<Handshakes, HandshakesError> {
         let tls = tls::Server::open(config.tls.clients.options.clone())?;
         let threads = std::thread::available_parallelism().map_or(1, |count| count.get() / 2);
@@ -62,12 +64,12 @@ impl Handshakes {
         })
     }
 
-    /// How many handshakes are under way.
+    /// The number of handshakes in progress.
     pub(crate) fn under_way(&self) -> usize {
         self.under_way.load(Ordering::Relaxed)
     }
 
-    /// Gives up all handshakes, and takes no more.
+    /// Aborts all handshakes, and accepts no new ones.
     pub(crate) fn end(&self) {
         lock(&self.runtime).take().into_iter().for_each(Runtime::shutdown_background);
     }
@@ -80,7 +82,7 @@ impl Handshakes {
 
     fn refused(&self, remote: SocketAddr, error: &io::Error) {
         if error.kind() == io::ErrorKind::UnexpectedEof {
-            return tracing::debug!(%remote, "a client left during its handshake"); // as probes do
+            return tracing::debug!(%remote, "a client left during its handshake"); // e.g. a probe
         }
         if let Some(more) = lock(&self.log).speak() {
             tracing::warn!(more, %remote, "refused a client at the TLS port: {}", cause(error));
@@ -88,7 +90,7 @@ impl Handshakes {
     }
 }
 
-/// A connection that counts for the limits, but has no task yet.
+/// A connection that counts toward the limits, but has no task yet.
 struct Waiting {
     service: Arc<Service>,
     remote: SocketAddr,
@@ -102,7 +104,8 @@ impl Waiting {
         self.service.handshakes.as_ref()
     }
 
-    /// Counts the handshake that begins now, unless there are too many.
+    /// Counts a new handshake. Returns `false` if there are too many, or if connections are dropped
+    /// early because the server is not serving.
     fn begin(&mut self) -> bool {
         let Some(handshakes) = &self.service.handshakes else { return false };
         self.is_in_handshake = true;
@@ -118,7 +121,7 @@ impl Waiting {
         true
     }
 
-    /// The task of the connection. It must be spawned on its worker.
+    /// Creates the connection's task, which must be spawned on its worker.
     fn task(mut self, stream: Stream) -> Option<ConnectionTask> {
         let (service, remote) = (Arc::clone(&self.service), self.remote);
         Some(ConnectionTask::new(service, self.seat.take()?, stream, remote))
@@ -136,7 +139,7 @@ impl Drop for Waiting {
     }
 }
 
-/// Finds out whether a client speaks TLS, and takes its connection in accordingly. Runs on the
+/// Detects whether a client uses TLS, and sets up its connection accordingly. Runs on the
 /// connection's worker.
 pub(crate) async fn detect(
     service: Arc<Service>,
@@ -147,7 +150,7 @@ pub(crate) async fn detect(
     let patience = service.handshakes.as_ref().map_or(Duration::ZERO, |all| all.detection_timeout);
     match timeout(patience, tls::detect(&stream)).await {
         Ok(Ok(true)) => begin(&service, seat, stream, remote),
-        // Who is silent is left to the time-out of connections without a session.
+        // A silent client is left to the timeout for connections without a session.
         Ok(Ok(false) | Err(_)) | Err(_) => {
             let waiting = Waiting { service, remote, seat: Some(seat), is_in_handshake: false };
             if let Some(task) = waiting.task(Stream::Plain(stream)) {
@@ -157,7 +160,8 @@ pub(crate) async fn detect(
     }
 }
 
-/// Begins the handshake of a connection. Must be called on its worker, which gets it afterwards.
+/// Starts a connection's handshake. Must be called on the connection's worker, which receives the
+/// connection afterwards.
 pub(crate) fn begin(service: &Arc<Service>, seat: Seat, stream: TcpStream, remote: SocketAddr) {
     let (service, worker) = (Arc::clone(service), Handle::current());
     let mut waiting =
@@ -174,7 +178,7 @@ async fn shake_hands(waiting: Waiting, stream: TcpStream, worker: Handle) {
     let shaken = timeout(PATIENCE, accept(&handshakes.tls, stream, waiting.remote)).await;
     match shaken.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
         Ok(stream) => {
-            // The task is made by the worker, whose memory it then uses.
+            // The worker creates the task, so that the task uses that worker's memory.
             worker.spawn(async move {
                 let subject = subject(&stream);
                 if let Some(task) = waiting.task(stream) {
@@ -198,21 +202,21 @@ async fn accept(tls: &tls::Server, stream: TcpStream, remote: SocketAddr) -> io:
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
         if Word::parse(&word).is_some() {
-            let _ = stream.try_write(ONLY_TLS); // a person or a script reads it
+            let _ = stream.try_write(ONLY_TLS); // a hint for an operator or a script
         }
         return Err(io::Error::new(io::ErrorKind::InvalidData, "it speaks plain text"));
     }
     Ok(Stream::Tls(Box::new(tls.accept(stream, remote.ip()).await?)))
 }
 
-/// The subject of the certificate that the client has shown.
+/// The subject of the client's certificate.
 fn subject(stream: &Stream) -> Option<String> {
     let Stream::Tls(stream) = stream else { return None };
     let (_, session) = stream.get_ref();
     tls::subject(session.peer_certificates()?.first()?)
 }
 
-/// What went wrong, in words for the operator of the server.
+/// Describes a handshake error for the server's operator.
 fn cause(error: &io::Error) -> String {
     let tls = error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>());
     match tls {
@@ -224,8 +228,8 @@ fn cause(error: &io::Error) -> String {
     }
 }
 
-/// The longest time for a handshake, as in ZooKeeper.
+/// The handshake timeout, as in ZooKeeper.
 const PATIENCE: Duration = Duration::from_secs(10);
-/// Handshakes under way, if the configuration has no limit. Together they take less than 256 MiB.
+/// The default limit for concurrent handshakes. Together they use less than 256 MiB.
 const HANDSHAKES_MAX: usize = 4096;
 const ONLY_TLS: &[u8] = b"This port takes only TLS.\n";

@@ -1,6 +1,5 @@
-//! The timers of a connection: one ends it when the client is silent for too long, one has it look
-//! again while the server has too many requests under way, and one holds back the answer to a login
-//! that failed.
+//! The three timers of a connection: the idle timeout, the retry timer while the server has too
+//! many requests in flight, and the delay before the response to a failed authentication.
 
 use super::ConnectionTask;
 use crate::clock::Clock;
@@ -13,8 +12,8 @@ use std::time::Duration;
 use tokio::io::Interest;
 use tokio::time::{Instant, Sleep, sleep_until};
 
-/// A timer that may ring too early. Each frame moves the deadline, and to set the timer each time
-/// would cost more than to set it again once it has rung.
+/// The idle timer, which may fire early. Each frame moves the deadline, and resetting the timer for
+/// each frame would cost more than resetting it after it fires.
 #[derive(Debug, Default)]
 pub(super) struct Idle {
     timer: Option<Timer>,
@@ -23,9 +22,9 @@ pub(super) struct Idle {
 #[derive(Debug)]
 struct Timer {
     sleep: Pin<Box<Sleep>>,
-    /// The time for which the timer is set.
+    /// The time at which the timer fires.
     rings: Time,
-    /// Whether the task's waker is registered with it.
+    /// Whether the task's waker is registered with the timer.
     is_armed: bool,
 }
 
@@ -38,13 +37,13 @@ impl Idle {
             rings: deadline,
             is_armed: false,
         });
-        // Usually something else has woken the task, and the timer stays as it is.
+        // Usually the task was woken for another reason, and the timer is left unchanged.
         if timer.is_armed && timer.rings <= deadline && clock.now() < timer.rings {
             return Poll::Pending;
         }
         timer.is_armed = false;
         loop {
-            // The session's time-out may have become shorter since.
+            // The session timeout may have become shorter since the timer was set.
             if timer.rings > deadline {
                 timer.set(deadline, at());
             }
@@ -67,7 +66,8 @@ impl Timer {
     }
 }
 
-/// The state of a connection that is not read because the server has too many requests under way.
+/// The state of a connection that is not being read because the server has too many requests in
+/// flight.
 #[derive(Debug, Default)]
 pub(super) struct Stall {
     since: Option<Time>,
@@ -76,11 +76,12 @@ pub(super) struct Stall {
     sleep: Option<Pin<Box<Sleep>>>,
 }
 
-/// Holds back what a client gets after a login that failed, so that passwords cannot be tried as
-/// fast as the network carries them.
+/// Delays a client's output after a failed authentication, so that passwords cannot be guessed at
+/// network speed.
 ///
-/// kazoo needs the time as well. Its `start` waits for the session, which comes before the login. If
-/// the refusal overtakes that, `start` tells of a time-out and not of the login.
+/// kazoo also depends on this delay. Its `start` waits for the session, which is established before
+/// authentication. If the rejection arrives before that wait has ended, `start` reports a timeout
+/// instead of the authentication failure.
 #[derive(Debug, Default)]
 pub(super) struct Penalty(Option<Pin<Box<Sleep>>>);
 
@@ -89,7 +90,7 @@ impl Penalty {
         self.0 = Some(Box::pin(sleep_until(Instant::now() + PENALTY)));
     }
 
-    /// Ready if nothing is held back.
+    /// Ready if no delay is pending.
     pub(super) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         if let Some(sleep) = &mut self.0 {
             std::task::ready!(sleep.as_mut().poll(cx));
@@ -99,24 +100,25 @@ impl Penalty {
     }
 }
 
-/// How long a client waits for the refusal of its login.
+/// The delay before a client receives the rejection of its authentication.
 const PENALTY: Duration = Duration::from_millis(100);
 
 /// Whether a connection may be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Hold {
-    /// It may.
+    /// The connection may be read.
     Go,
-    /// Not now: the server has too many requests under way.
+    /// Not now: the server has too many requests in flight.
     Wait,
-    /// The client has gone while its requests waited: they are dropped, and the connection ends.
+    /// The client disconnected while its requests waited. They are dropped, and the connection is
+    /// closed.
     Drop,
 }
 
 impl ConnectionTask {
-    /// Decides whether the connection may be read, by the number of requests that the server has
-    /// under way. If some are this connection's own, their answers wake the task; if not, it looks
-    /// again after the stall time.
+    /// Decides whether the connection may be read, based on the number of requests in flight on the
+    /// server. If some belong to this connection, their responses wake the task. Otherwise the task
+    /// checks again after the stall time.
     pub(super) fn hold(&mut self, cx: &mut Context<'_>, outstanding: usize) -> Hold {
         let limits = &self.service.settings.config.limits;
         let total = self.service.inbox.outstanding();
@@ -143,8 +145,8 @@ impl ConnectionTask {
         Hold::Wait
     }
 
-    /// Whether requests that have waited are dropped because their client is gone. They were never
-    /// read, so how many there are is unknown: they count as one.
+    /// Whether waiting requests are dropped because their client has disconnected. They were never
+    /// read, so their number is unknown and they count as one.
     fn is_stale(&mut self, cx: &mut Context<'_>) -> bool {
         let throttle = &self.service.settings.config.limits.requests;
         if !throttle.stale_without_connection || !self.is_client_gone(cx) {
@@ -162,7 +164,7 @@ impl ConnectionTask {
         throttle.drop_stale
     }
 
-    /// Whether the client has closed its side, even if bytes that it sent before are unread.
+    /// Whether the client has closed its side, even if some of its bytes are still unread.
     fn is_client_gone(&self, cx: &mut Context<'_>) -> bool {
         match pin!(self.stream.socket().ready(Interest::READABLE)).poll(cx) {
             Poll::Ready(Ok(ready)) => ready.is_read_closed(),

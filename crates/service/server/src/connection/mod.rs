@@ -1,16 +1,16 @@
-//! The task of one client's connection: it reads bytes, feeds frames to the connection's core
+//! The task of a client connection: it reads bytes, feeds frames to the connection's core
 //! ([`keeper::Connection`]), and sends the replies.
 //!
-//! The task is a future written by hand. Each turn either sends what waits, feeds what was read
-//! before, or reads. If it can do none of them, the task waits for its socket, for its timer, or
-//! for the member, which wakes it after it has put output into the connection. Memory is allocated
-//! for bytes that have come, never for a length that a client claims, and an idle connection keeps
-//! next to no buffers.
+//! The task is a hand-written future. Each turn sends pending output, feeds buffered input, or
+//! reads. If it can do none of these, the task waits for its socket, for its timer, or for the
+//! member, which wakes the task after adding output to the connection. Memory is allocated for
+//! bytes that have arrived, never for a length that a client claims, and an idle connection keeps
+//! almost no buffers.
 //!
-//! A request that only reads is handled on the connection's worker from socket to socket, and
-//! writes only to memory of that worker or connection. So reads on different cores never wait for
-//! each other's cache lines, which `cargo xtask readers` checks. A read that sets a watch is the
-//! exception: it takes the one mutex of the watch table.
+//! A read-only request is handled entirely on the connection's worker, and writes only to memory of
+//! that worker or connection. Reads on different cores therefore never contend for cache lines,
+//! which `cargo xtask readers` checks. The exception is a read that sets a watch: it takes the
+//! watch table's single mutex.
 
 mod feed;
 mod handshake;
@@ -47,14 +47,14 @@ pub(crate) struct ConnectionTask {
     stream: Stream,
     remote: SocketAddr,
     frames: Frames,
-    /// Bytes that were read and do not make a whole frame yet, or wait because the connection takes
-    /// no more.
+    /// Received bytes that do not form a complete frame yet, or that the connection is not ready to
+    /// accept.
     input: Vec<u8>,
     /// How long `input` must be before the next frame can be complete.
     needed: usize,
     /// Whether `input` may hold a whole frame.
     has_backlog: bool,
-    /// Whether the connection took more frames when the task last looked.
+    /// Whether the connection accepted more frames when the task last checked.
     wants_more: bool,
     /// Whether the client has closed its side. It may still be reading.
     at_end: bool,
@@ -62,7 +62,7 @@ pub(crate) struct ConnectionTask {
     idle: Idle,
     stall: Stall,
     penalty: Penalty,
-    /// Bytes of large requests under way, which [`crate::limits`] has counted.
+    /// Bytes of large requests in flight, as counted by [`crate::limits`].
     large: u64,
     /// Whether [`ConnectionTask::leave`] has run.
     has_left: bool,
@@ -75,11 +75,11 @@ enum Turn {
     End,
 }
 
-/// What the task needs to know of its connection to choose the next step.
+/// The connection state from which the task chooses its next step.
 #[derive(Clone, Copy, Debug)]
 struct Look {
     is_closed: bool,
-    /// Requests that wait for their reply.
+    /// The number of requests waiting for a reply.
     outstanding: usize,
     wants_more: bool,
 }
@@ -95,7 +95,8 @@ impl Look {
 }
 
 impl ConnectionTask {
-    /// Makes the task for a connection that the limits have let in, and adds it to the table.
+    /// Creates the task for a connection that the limits have admitted, and adds the connection to
+    /// the table.
     pub(crate) fn new(
         service: Arc<Service>,
         worker: Seat,
@@ -127,7 +128,7 @@ impl ConnectionTask {
         }
     }
 
-    /// Adds the subject of the certificate by which the client has proved who it is.
+    /// Adds the subject of the client's certificate as an `x509` identity.
     fn identified(self, subject: Option<String>) -> ConnectionTask {
         if let Some(subject) = subject {
             let keeper = &self.service.settings.keeper;
@@ -173,8 +174,9 @@ impl ConnectionTask {
         self.wait(cx, sent_all)
     }
 
-    /// Waits, unless the connection has changed since the task last looked at it. The check and the
-    /// waker go under one lock, or an answer that comes in between would wake nobody.
+    /// Waits, unless the connection has changed since the task last checked it. The check and the
+    /// waker registration happen under one lock. Otherwise the wakeup for a reply that arrives in
+    /// between would be lost.
     fn wait(&mut self, cx: &mut Context<'_>, sent_all: bool) -> Turn {
         let service = &self.service;
         let deadline = {
@@ -199,9 +201,9 @@ impl ConnectionTask {
         Turn::Wait
     }
 
-    /// Removes a closed connection from the table, the watches and the limits. This comes before
-    /// the client can see the end of its stream: as with ZooKeeper, a client that asks after that
-    /// finds the connection gone.
+    /// Removes a closed connection from the table, the watches and the limits. This happens before
+    /// the client can see the end of its stream, so that, as with ZooKeeper, a later query no
+    /// longer lists the connection.
     fn leave(&mut self) {
         if std::mem::replace(&mut self.has_left, true) {
             return;
@@ -261,7 +263,7 @@ impl Future for ConnectionTask {
     }
 }
 
-/// However the task ends, also by a panic, nothing of the connection stays behind.
+/// Releases all state of the connection however the task ends, including by a panic.
 impl Drop for ConnectionTask {
     fn drop(&mut self) {
         self.entry.lock().connection.close();
@@ -270,5 +272,5 @@ impl Drop for ConnectionTask {
     }
 }
 
-/// Turns that a task takes before other tasks of its worker get theirs.
+/// The number of turns after which a task yields to the other tasks of its worker.
 const TURNS_MAX: usize = 16;

@@ -1,5 +1,5 @@
-//! Reading: all connections of a worker read into one buffer of its thread, so that each keeps only
-//! an incomplete frame.
+//! Reading. All connections of a worker read into one thread-local buffer, so each connection only
+//! has to store an incomplete frame.
 
 use super::{ConnectionTask, Turn};
 use std::cell::RefCell;
@@ -30,7 +30,7 @@ impl ConnectionTask {
         if self.input.is_empty() {
             return self.feed(bytes).into();
         }
-        // Grows by what has come, never by what a length claims.
+        // The buffer grows by the bytes received, never by a length that the client claims.
         self.input.extend_from_slice(bytes);
         if self.input.len() < self.needed {
             return Turn::Again;
@@ -39,5 +39,5 @@ impl ConnectionTask {
     }
 }
 
-/// Bytes of one read: as many as a socket's buffer usually holds.
+/// Bytes per read: the usual size of a socket buffer.
 const SCRATCH_SIZE: usize = 64 << 10;

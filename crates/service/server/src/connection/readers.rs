@@ -1,11 +1,11 @@
-//! Readers that run at the same time. Each is a worker with one connection, and shares a thread
-//! with its client. By default the test checks that all of them are answered. `cargo xtask readers`
-//! runs it in two more ways, which `QUORATE_READERS` names:
+//! Concurrent readers. Each reader is a worker with one connection, and shares a thread with its
+//! client. By default the test checks that all readers get responses. `cargo xtask readers` runs it
+//! in two more modes, selected by `QUORATE_READERS`:
 //!
-//! - `lines`: one reader at a time, under a tracer of memory accesses. A store to one of [`MARKS`]
-//!   tells the tracer which reader has its turn. The tracer reports cache lines that one reader
-//!   writes and another reads, because such a line makes two cores wait for each other.
-//! - `scale`: measures how many reads one reader does alone, and then one for each core.
+//! - `lines`: one reader at a time, under a memory access tracer. A store to one of [`MARKS`]
+//!   signals to the tracer which reader is running. The tracer reports cache lines that one reader
+//!   writes and another reads, because such a line makes two cores contend.
+//! - `scale`: measures the read throughput of a single reader, and then of one reader per core.
 
 use super::{ConnectionTask, Stream, feed::Fed};
 use crate::server;
@@ -28,7 +28,8 @@ use tokio::net::TcpStream;
 use tokio::runtime::{Builder, Runtime};
 use wire::{Acls, ConnectRequest, CreateRequest, OpCode, PathWatchRequest, RequestHeader};
 
-/// Stores to the first say that no reader has its turn, to another that reader has.
+/// A store to the first mark signals that no reader is running; a store to any other, that its
+/// reader is running.
 static MARKS: [Mark; READERS + 1] = [const { Mark(AtomicU64::new(0)) }; READERS + 1];
 
 #[repr(align(128))]
@@ -40,7 +41,7 @@ struct Reader {
     runtime: Runtime,
     task: ConnectionTask,
     client: TcpStream,
-    /// The replies of the last exchange. The next one uses the memory again.
+    /// The replies of the last exchange. The next exchange reuses the buffer.
     replies: Vec<u8>,
 }
 
@@ -68,16 +69,16 @@ impl Reader {
         assert!(self.task.entry.lock().connection.is_open());
     }
 
-    /// Feeds writes, and drives the member until they are answered. Returns how many bytes the
-    /// answers have.
+    /// Feeds writes, and drives the member until it has replied. Returns the size of the replies in
+    /// bytes.
     fn write(&mut self, frames: &[u8]) -> usize {
         self.feed(frames);
         self.service.settle();
         self.take()
     }
 
-    /// From socket to socket: the client sends, the task reads, serves and sends, until the client
-    /// has so many bytes.
+    /// A round trip through the sockets: the client sends, and the task reads, serves and sends,
+    /// until the client has received `bytes` bytes.
     fn exchange(&mut self, requests: &[u8], bytes: usize) {
         let Reader { runtime, task, client, replies, .. } = self;
         runtime.block_on(async {
@@ -92,13 +93,15 @@ impl Reader {
         });
     }
 
-    /// Feeds requests and takes the replies, without a socket. Returns how many bytes those have.
+    /// Feeds requests and takes the replies, without a socket. Returns the size of the replies in
+    /// bytes.
     fn feed_and_take(&mut self, requests: &[u8]) -> usize {
         self.feed(requests);
         self.take()
     }
 
-    /// Reads from socket to socket between two marks; once before, for what is only set up once.
+    /// Runs reads through the sockets between two marks, after a warm-up pass that covers one-time
+    /// setup.
     fn take_turn(&mut self, mark: usize) {
         let windows = [1, 16].map(gets);
         let sizes = windows.each_ref().map(|window| self.feed_and_take(window));
@@ -149,7 +152,7 @@ async fn converse(
     Ok(())
 }
 
-/// Two ends of one connection: the server's, the client's, and the client's address.
+/// Returns the server's end of a new connection, the client's end, and the client's address.
 fn sockets() -> io::Result<(TcpStream, TcpStream, SocketAddr)> {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
     let client = std::net::TcpStream::connect(listener.local_addr()?)?;
@@ -160,7 +163,7 @@ fn sockets() -> io::Result<(TcpStream, TcpStream, SocketAddr)> {
     Ok((TcpStream::from_std(stream)?, TcpStream::from_std(client)?, remote))
 }
 
-/// A service that no thread serves, with one node that everybody reads.
+/// A service without threads, with one znode that all readers read.
 fn service(workers: usize) -> Arc<Service> {
     let disk = SimulatedDisk::default();
     let dir = Path::new("/data");
@@ -184,7 +187,7 @@ fn service(workers: usize) -> Arc<Service> {
     service
 }
 
-/// So many gets of the same node.
+/// Encodes `count` `getData` requests for the same znode.
 fn gets(count: usize) -> Vec<u8> {
     let request = PathWatchRequest { path: Cow::Borrowed(PATH), watch: false };
     let mut out = Vec::new();
@@ -219,12 +222,12 @@ fn readers_beside_each_other_are_all_answered() {
     }
 }
 
-/// Each reader on a thread of its own, but the second is only made once the first has done its
-/// part and waits, so that what is traced between two marks is one reader's.
+/// Runs each reader on its own thread, but creates the second only after the first has finished and
+/// is waiting. The trace between two marks then belongs to a single reader.
 fn one_after_the_other() {
     let program = std::env::current_exe().unwrap().display().to_string();
     let (marks, begin) = (MARKS.as_ptr().addr(), begin_of(&program));
-    // Written at once, because the tracer writes to the same place.
+    // A single write, because the tracer writes to the same stream.
     let told = format!("readers: marks at {marks:#x} program at {begin:#x} {program}\n");
     io::stderr().write_all(told.as_bytes()).unwrap();
     let service = service(READERS);
@@ -238,7 +241,8 @@ fn one_after_the_other() {
                     let mut reader = Reader::new(service, number - 1);
                     reader.take_turn(number);
                     done.send(()).unwrap();
-                    // Its memory and its number must not go to the next.
+                    // Stay alive, so that the next reader reuses neither this thread's memory nor
+                    // its number.
                     let _ = is_over.recv();
                 });
                 is_done.recv().unwrap();
@@ -249,21 +253,21 @@ fn one_after_the_other() {
     });
 }
 
-/// Where the program's file begins in memory, so that its addresses can be named.
+/// The address at which the executable is mapped, so that traced addresses can be symbolized.
 fn begin_of(program: &str) -> u64 {
     let maps = std::fs::read_to_string("/proc/self/maps").unwrap();
     let first = maps.lines().find(|line| line.ends_with(program)).unwrap();
     u64::from_str_radix(first.split('-').next().unwrap(), 16).unwrap()
 }
 
-/// Two readers must do clearly more than one, with one request under each reading of the tree,
-/// where a shared line would cost the most, and with many.
+/// Two readers must be clearly faster than one. This is checked with one request per acquisition of
+/// the tree lock, where a shared cache line costs the most, and with many.
 fn scale() {
     let cores = std::thread::available_parallelism().unwrap().get();
     assert!(cores >= 2, "there is nothing to scale to");
     let service = service(cores);
     for window in [1, 16] {
-        // The two take turns, so that other load on the machine affects both.
+        // The two measurements alternate, so that other load on the machine affects both.
         let (mut one, mut two) = (Rate::default(), Rate::default());
         for _ in 0..REPETITIONS {
             one = one.better(by_the_clock(&service, 1, window, A_WHILE));
@@ -293,13 +297,13 @@ fn tell(window: usize, readers: usize, rate: Rate) {
     );
 }
 
-/// How fast gets are.
+/// The measured throughput of gets.
 #[derive(Clone, Copy, Debug, Default)]
 struct Rate {
     /// Gets per second of all readers together.
     per_second: f64,
-    /// Time of a core for one of them: it does not grow by waiting for a core, but by waiting for
-    /// a line of memory.
+    /// CPU time per get, in nanoseconds. It grows when a reader waits for a cache line, but not
+    /// when it waits for a core.
     nanos: f64,
 }
 
@@ -308,13 +312,13 @@ impl Rate {
         if other.per_second > self.per_second { other } else { self }
     }
 
-    /// How many cores the readers had.
+    /// The number of cores that the readers used.
     fn cores(self) -> f64 {
         self.per_second * self.nanos / 1e9
     }
 }
 
-/// Lets so many readers read for so long, each on a thread.
+/// Runs `readers` readers for `time`, each on its own thread.
 fn by_the_clock(service: &Arc<Service>, readers: usize, window: usize, time: Duration) -> Rate {
     let (start, is_over) = (Barrier::new(readers + 1), AtomicBool::new(false));
     std::thread::scope(|scope| {
@@ -349,7 +353,7 @@ fn by_the_clock(service: &Arc<Service>, readers: usize, window: usize, time: Dur
     })
 }
 
-/// How long this thread has run on a core.
+/// The CPU time of this thread, in nanoseconds.
 fn core_nanos() -> f64 {
     let stat = std::fs::read_to_string("/proc/thread-self/schedstat").unwrap();
     stat.split(' ').next().unwrap().parse().unwrap()
@@ -359,11 +363,13 @@ const PATH: &str = "/hot";
 const READERS: usize = 2;
 const EXCHANGES: usize = 20;
 const BRIEFLY: Duration = Duration::from_millis(20);
-/// Short and often: the best of many is one in which nothing else ran.
+/// Many short runs: the best of them is one that no other load disturbed.
 const A_WHILE: Duration = Duration::from_millis(50);
 const REPETITIONS: usize = 50;
-/// If two readers had fewer cores than this, something else ran, and the result says nothing.
+/// If two readers got fewer cores than this, the machine had other load and the result is
+/// inconclusive.
 const CORES_MIN: f64 = 1.8;
-/// What two readers must do of what one does. Two cores give nearly 2; with one line that is counted
-/// up and down by both at each turn it was 1.4 to 1.5. Two hardware threads of one core give less.
+/// The minimum speedup of two readers over one. Two cores give nearly 2. With one shared cache line
+/// that both readers increment and decrement on each turn, it was 1.4 to 1.5. Two hardware threads
+/// of one core give less.
 const RATIO_MIN: f64 = 1.6;

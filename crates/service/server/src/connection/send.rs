@@ -1,4 +1,5 @@
-//! Sending: tries to write everything at once, and waits for the socket only if that would block.
+//! Sending. Tries to write all output immediately, and waits for the socket only if the write would
+//! block.
 
 use super::{ConnectionTask, Look, Stream};
 use crate::sync::lock;
@@ -10,41 +11,41 @@ use std::net::Shutdown;
 use std::task::{Context, Poll};
 use tokio::net::TcpStream;
 
-/// Bytes on their way out.
+/// Output that is being sent.
 #[derive(Debug, Default)]
 pub(super) struct Outgoing {
     bytes: Vec<u8>,
     sent: usize,
-    /// Whether so many bytes waited that the connection may have stopped taking requests.
+    /// Whether so much output was pending that the connection may have stopped accepting requests.
     resume_due: bool,
 }
 
 impl Outgoing {
-    /// Adds the answer to a four-letter word.
+    /// Adds the response to a four-letter word.
     pub(super) fn push(&mut self, text: &str) {
         self.bytes.extend_from_slice(text.as_bytes());
     }
 
-    /// Hands the socket the connection's last bytes, to be sent together with the end of the
-    /// stream. Returns whether the socket took them all. If not, [`ConnectionTask::send`] writes
-    /// the rest and meets the error, if any.
+    /// Passes the connection's last bytes to the socket, to be sent together with the end of the
+    /// stream. Returns whether the socket accepted all of them. If not, [`ConnectionTask::send`]
+    /// writes the rest and reports any error.
     fn hand_last(&mut self, stream: &TcpStream) -> bool {
         let sent = send(stream, &self.bytes, SendFlags::MORE | SendFlags::NOSIGNAL);
         self.sent = sent.unwrap_or(0);
         self.sent == self.bytes.len()
     }
 
-    /// Whether the connection should be fed again, because its output has been sent. The question
-    /// resets it.
+    /// Whether the connection should be fed again because its output has been sent. Resets the
+    /// flag.
     pub(super) fn take_resume_due(&mut self) -> bool {
         std::mem::take(&mut self.resume_due)
     }
 }
 
 impl ConnectionTask {
-    /// Sends all output, and returns the state of the connection at the moment when there was no
-    /// more; `None` if the socket takes no more now. Both are read under one lock, so an answer
-    /// that comes later is not missed: the caller compares the state before it waits.
+    /// Sends all output, and returns the connection's state at the moment when no output was left;
+    /// `None` if the socket would block. Output and state are read under one lock, so a later reply
+    /// is not missed: the caller compares the state before it waits.
     pub(super) fn send(&mut self, cx: &mut Context<'_>) -> io::Result<Option<Look>> {
         loop {
             let Outgoing { bytes, sent, resume_due } = &mut self.outgoing;
@@ -81,18 +82,18 @@ impl ConnectionTask {
     }
 
     /// Sends the connection's last bytes in one segment with the end of the stream, if the socket
-    /// takes them now. That saves a packet, and wakes the client once instead of twice.
+    /// accepts them now. This saves a packet, and wakes the client once instead of twice.
     fn send_last(&mut self) {
-        // Through TLS they take the usual way, and the end of the stream follows.
+        // With TLS, the bytes are sent normally and the end of the stream follows separately.
         let Stream::Plain(socket) = &self.stream else { return };
         if self.outgoing.hand_last(socket) {
             self.leave();
-            // The end is sent here and not by closing the socket, for a close drops unsent bytes if
-            // the client has sent more.
+            // Shut down instead of closing, because a close drops unsent bytes if the client has
+            // sent more data.
             let _ = SockRef::from(self.stream.socket()).shutdown(Shutdown::Write);
         }
     }
 }
 
-/// Memory that an idle connection keeps for its output, in bytes.
+/// The largest output buffer that an idle connection keeps, in bytes.
 const KEPT_MAX: usize = 1024;

@@ -1,4 +1,4 @@
-//! The bytes of a client's connection, plain or through TLS.
+//! The byte stream of a client connection, plaintext or TLS.
 
 use std::io;
 use std::net::Shutdown;
@@ -9,16 +9,16 @@ use tls::server::TlsStream;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
-/// The stream of a connection that was let in.
+/// The stream of an admitted connection.
 #[derive(Debug)]
 pub(crate) enum Stream {
     Plain(TcpStream),
-    /// In a box, since its state is large and most connections have none.
+    /// Boxed, because the TLS state is large and most connections do not have it.
     Tls(Box<TlsStream<TcpStream>>),
 }
 
 impl Stream {
-    /// The socket below.
+    /// The underlying socket.
     pub(super) fn socket(&self) -> &TcpStream {
         match self {
             Stream::Plain(socket) => socket,
@@ -48,7 +48,7 @@ impl Stream {
         }
     }
 
-    /// Sends what TLS has encrypted and the socket has not taken yet.
+    /// Flushes encrypted bytes that the socket has not accepted yet.
     pub(super) fn poll_flush(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         match self {
             Stream::Plain(_) => Poll::Ready(Ok(())),
@@ -56,8 +56,8 @@ impl Stream {
         }
     }
 
-    /// Ends a TLS stream in the way that tells the client that nothing was cut off. The socket takes
-    /// these few bytes, or else the client reads nothing any more.
+    /// Ends a TLS stream with `close_notify`, which shows the client that nothing was truncated.
+    /// The socket accepts these few bytes unless the client has stopped reading.
     pub(super) fn end(&mut self) {
         let Stream::Tls(stream) = self else { return };
         let (socket, session) = stream.get_mut();

@@ -22,15 +22,14 @@ pub(super) struct Batch {
     pub(super) proposed: Option<Proposed>,
 }
 
-/// A commit that has begun and not ended.
+/// A commit in progress.
 pub(super) struct Syncing {
     pub(super) batch: Batch,
     pub(super) started: Time,
 }
 
 impl Driver {
-    /// Has the journal perform an output of the member's, and notes a new configuration of the
-    /// ensemble.
+    /// Passes an output of the member to the journal, and records any new ensemble configuration.
     pub(super) fn log(&mut self, output: Output) -> Result<(), storage::Error> {
         let mut needs_disk = false;
         if let (
@@ -58,27 +57,28 @@ impl Driver {
         });
         journal.perform(output)?;
         if needs_disk {
-            // Its next start finds the new configuration, and keeps what it acknowledges.
+            // After a restart, the server finds the new configuration and persists what it
+            // acknowledges.
             self.end(NEEDS_DISK.to_owned());
         }
         Ok(())
     }
 
-    /// Makes durable what was appended, and waits for it. Returns the last durable record; `None`
-    /// if there was nothing to commit, or the disk failed.
+    /// Makes the appended records durable, and waits for that. Returns the last durable record;
+    /// `None` if there was nothing to commit, or the disk failed.
     pub(super) fn commit(&mut self) -> Option<Lsn> {
         let journal = self.journal.as_mut().filter(|journal| journal.is_dirty())?;
         let started = self.clock.now();
         let result = journal.commit();
         if matches!(result, Ok(Progress::Idle)) {
-            return None; // it waits for a file that can be opened, and the batch with it
+            return None; // the journal and the batch wait until a file can be opened
         }
         let batch = std::mem::take(&mut self.batch);
         self.committed(&Syncing { batch, started }, result)
     }
 
-    /// Begins a commit on the thread `log-sync`, and does not wait for it. Returns the last durable
-    /// record only if the commit has ended already.
+    /// Starts a commit on the `log-sync` thread without waiting for it. Returns the last durable
+    /// record only if the commit has already finished.
     pub(super) fn begin_commit(&mut self) -> Option<Lsn> {
         let journal = self.journal.as_mut()?;
         let started = self.clock.now();
@@ -94,8 +94,8 @@ impl Driver {
         self.committed(&syncing, result)
     }
 
-    /// Ends the commit that [`Driver::begin_commit`] began. Returns the last durable record; `None`
-    /// if the sync goes on and `waits` is `No`, or the disk failed.
+    /// Finishes the commit that [`Driver::begin_commit`] started. Returns the last durable record;
+    /// `None` if the sync is still running and `waits` is `No`, or if the disk failed.
     pub(super) fn end_commit(&mut self, waits: Waits) -> Option<Lsn> {
         let journal = self.journal.as_mut().filter(|journal| journal.is_syncing())?;
         let result = journal.end_commit(waits);
@@ -106,7 +106,8 @@ impl Driver {
         self.committed(&syncing, result)
     }
 
-    /// Counts a commit that has ended, warns if it was slow, and returns the last durable record.
+    /// Records the metrics of a finished commit, warns if it was slow, and returns the last durable
+    /// record.
     pub(super) fn committed(
         &mut self,
         Syncing { batch, started }: &Syncing,
@@ -152,6 +153,6 @@ impl Driver {
     }
 }
 
-/// Why an observer that keeps no state ends when it becomes a voter.
+/// The reason why an observer without persistent state stops when it becomes a voter.
 const NEEDS_DISK: &str = "this server is to vote from now on, and has kept nothing on its disk as an \
                           observer (syncEnabled=false): start it again";

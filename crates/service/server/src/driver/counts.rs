@@ -1,4 +1,4 @@
-//! What the driver counts of rounds and commits.
+//! The driver's metrics for rounds and commits.
 
 use super::Driver;
 use super::commits::Batch;
@@ -13,8 +13,8 @@ use node::{PeerState, RingFigures};
 use std::time::Duration;
 
 impl Driver {
-    /// Counts what has waited for learners. A leader has a timer twice in a tick, which is often
-    /// enough.
+    /// Records the metrics of the learners' send queues. A leader's timer fires twice per tick,
+    /// which is often enough.
     pub(super) fn count_queued(&mut self) {
         let member = &self.member;
         let queued = self.peers.take_queued(|link| member.learner(link).map(|(node, _)| node));
@@ -23,8 +23,8 @@ impl Driver {
         }
     }
 
-    /// Counts how long a voter took, if it has just acknowledged a proposal that is measured and was
-    /// not decided before.
+    /// Records a voter's latency, if it has just acknowledged a sampled proposal that was still
+    /// undecided.
     pub(super) fn count_acks(&mut self, link: LinkId, decided: Option<Zxid>) {
         let (Some(learner), Some(decided)) = (self.member.learner(link), decided) else { return };
         let (samples, wall) = (&mut self.samples, self.clock.wall());
@@ -34,7 +34,7 @@ impl Driver {
         });
     }
 
-    /// Publishes what the ring has counted, if this is one.
+    /// Publishes the ring's counters, if the engine is a ring.
     pub(super) fn count_ring(&self) {
         if let Some(figures) = self.member.ring() {
             let ring = gauges(figures, self.peers.udp_figures());
@@ -59,7 +59,7 @@ impl Driver {
 
 fn gauges(figures: RingFigures, udp: datagrams::Figures) -> RingGauges {
     let number = |count| i64::try_from(count).unwrap_or(i64::MAX);
-    // Multicast brings a member its own datagrams, which is no fault.
+    // With multicast a member receives its own datagrams, which is not an error.
     let Refused { foreign, strangers, damaged, replayed, twins, own: _ } = udp.refused;
     RingGauges {
         rotations: number(figures.rotations),
@@ -73,9 +73,9 @@ fn gauges(figures: RingFigures, udp: datagrams::Figures) -> RingGauges {
     }
 }
 
-/// Counts a commit: its records, how long it took, and how long ago the first of them was appended.
-/// Records go to the journal as soon as they are prepared, so none waits in a queue before it, and
-/// ZooKeeper's metric of that time is always 0.
+/// Records a commit: its number of records, its duration, and the time since its first record was
+/// appended. Records go to the journal as soon as they are prepared and never queue before it, so
+/// ZooKeeper's metric for that queue time is always 0.
 pub(super) fn count_commit(
     metrics: &mut Metrics,
     batch: u64,
@@ -108,8 +108,8 @@ pub(super) fn count_proposals(counters: &mut Counters, serves: Option<PeerState>
     }
 }
 
-/// Counts what has waited for learners, by their ids. As in ZooKeeper, a learner has a figure from
-/// the first packet on that it counts.
+/// Records the send queue metrics of learners, by id. As in ZooKeeper, a learner's metric appears
+/// with the first packet that is counted for it.
 fn count_queued(queued: &[(NodeId, Queued)], sets: &mut Sets) {
     for (learner, Queued { sizes, waits }) in queued {
         let key = learner.0.to_string();
@@ -126,8 +126,8 @@ fn count_queued(queued: &[(NodeId, Queued)], sets: &mut Sets) {
     }
 }
 
-/// Counts how long requests waited in the inbox. Neighbours mostly came with one read of a socket,
-/// and waited equally long: such a run is recorded at once.
+/// Records how long requests waited in the inbox. Adjacent requests mostly arrived in the same
+/// socket read and waited equally long, so each such run is recorded in one call.
 pub(super) fn count_waits(submissions: &Submissions, started: Time, metrics: &mut Metrics) {
     let distribution = &mut metrics.distributions.prep_processor_queue_time_ms;
     let mut run = (0, 0);

@@ -1,8 +1,8 @@
-//! How long transactions take from their proposal to their commit, on leaders and learners.
+//! The latency of transactions from proposal to commit, on leaders and learners.
 //!
-//! Transactions of one batch are appended together, so each batch counts with its first one. What a
-//! learner counts begins with the leader's time stamp: it is as right as the two clocks agree, as in
-//! ZooKeeper.
+//! The transactions of a batch are appended together, so each batch is measured by its first
+//! transaction. A learner measures from the leader's timestamp, so, as in ZooKeeper, clock skew
+//! between the two affects the result.
 
 use base::{WallTime, Zxid};
 use metrics::Distributions;
@@ -10,23 +10,23 @@ use node::{Order, PeerState};
 use std::collections::VecDeque;
 use wire::quorum::OrderedRequest;
 
-/// When a batch was proposed, and when it came here.
+/// When a batch was proposed, and when it arrived at this server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Proposed {
-    /// The leader's time stamp on the first transaction.
+    /// The leader's timestamp on the first transaction.
     pub(super) stamp: WallTime,
-    /// When that one was appended here.
+    /// When the first transaction was appended on this server.
     pub(super) appended: WallTime,
     /// The last transaction.
     pub(super) last: Zxid,
 }
 
-/// Batches that are durable here and not decided yet.
+/// Batches that are durable on this server but not decided yet.
 #[derive(Debug, Default)]
 pub(super) struct Latencies(VecDeque<(Proposed, u64)>);
 
 impl Proposed {
-    /// Notes a transaction that is appended now.
+    /// Records a transaction that is being appended.
     pub(super) fn note(
         batch: &mut Option<Proposed>,
         (at, record): (Zxid, &[u8]),
@@ -42,7 +42,7 @@ impl Proposed {
 }
 
 impl Latencies {
-    /// A batch of `records` is durable, and a follower acknowledges it.
+    /// Records that a batch of `records` is durable, which is when a follower acknowledges it.
     pub(super) fn durable(
         &mut self,
         proposed: Proposed,
@@ -62,7 +62,7 @@ impl Latencies {
         }
     }
 
-    /// Everything up to `upto` is decided.
+    /// Records that everything up to `upto` is decided.
     pub(super) fn decided(
         &mut self,
         upto: Zxid,
@@ -82,14 +82,14 @@ impl Latencies {
         }
     }
 
-    /// The member has lost its place: what waits may never be decided.
+    /// Discards pending batches when the member stops serving, because they may never be decided.
     pub(super) fn forget(&mut self) {
         self.0.clear();
     }
 }
 
-/// The time stamp on an entry of the order: the leader's on a transaction, and on a request that of the
-/// member whose client wants it.
+/// The timestamp of a log entry. For a transaction it is the leader's; for a request, that of the
+/// member whose client sent it.
 pub(super) fn stamp(record: &[u8], order: Order) -> Option<WallTime> {
     let at = match order {
         Order::Transactions => STAMP_AT,
@@ -99,14 +99,14 @@ pub(super) fn stamp(record: &[u8], order: Order) -> Option<WallTime> {
     Some(WallTime(i64::from_be_bytes(*bytes)))
 }
 
-/// Milliseconds between two wall times; 0 if the clocks disagree.
+/// Milliseconds between two wall times; 0 if clock skew makes the difference negative.
 pub(super) fn since(earlier: WallTime, later: WallTime) -> u64 {
     u64::try_from(later.0.saturating_sub(earlier.0)).unwrap_or(0)
 }
 
-/// Where the time stamp is in a transaction: behind session, xid and zxid.
+/// The offset of the timestamp in a transaction: after session, xid and zxid.
 const STAMP_AT: usize = 20;
-/// Batches whose times are remembered. More can only wait if there is no quorum.
+/// The maximum number of batches tracked. More can be pending only if there is no quorum.
 const WAITING_MAX: usize = 1024;
 
 #[cfg(test)]

@@ -10,16 +10,16 @@ use std::time::Duration;
 /// Whether the driving thread waits for the disk in each round.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Pace {
-    /// The thread waits until all that the round has prepared is durable, applied and answered.
+    /// The thread waits until everything that the round prepared is durable, applied and answered.
     Whole,
-    /// The disk syncs one batch while the member prepares the next. Small batches are driven as
-    /// with `Whole`, because to wake another thread for the sync would take longer.
+    /// The disk syncs one batch while the member prepares the next. Small batches are handled as
+    /// with `Whole`, because waking another thread for the sync would take longer.
     Overlapped,
 }
 
 impl Driver {
-    /// Makes everything durable, and has it applied and answered. What that appends is committed as
-    /// well.
+    /// Makes everything durable, and has the member apply it and reply. Any records that this
+    /// appends are committed too.
     pub(super) fn commit_all(&mut self) {
         self.peers.flush();
         self.apply_deferred();
@@ -31,9 +31,9 @@ impl Driver {
         }
     }
 
-    /// Keeps disk and member busy at the same time. While the disk syncs one batch, the member
-    /// prepares the next. Once the first is durable, the next goes to the disk, and only then is
-    /// the first applied and answered.
+    /// Pipelines the disk and the member: while the disk syncs one batch, the member prepares the
+    /// next. Once the first batch is durable, the next sync is started, and only then is the first
+    /// batch applied and answered.
     pub(super) fn overlap(&mut self, inbox: &Inbox) {
         self.peers.flush();
         if !self.is_syncing() {
@@ -48,19 +48,20 @@ impl Driver {
                 break upto;
             }
             self.apply_deferred();
-            // If more has arrived, preparing it is better than waiting for the disk.
+            // If more work has arrived, prepare it instead of waiting for the disk.
             if inbox.is_pending() || !self.is_syncing() {
                 return;
             }
-            // The end of the sync ends this, and so does new work. A thread that has panicked would not.
+            // A finished sync or new work unparks this thread. The timeout covers a sync thread
+            // that has panicked.
             std::thread::park_timeout(SYNC_LOOK);
         };
-        // If the next commit has ended already, it covers this one, too.
+        // If the next commit has already finished, it covers this one too.
         let next = if self.has_large_batch() { self.begin_commit() } else { None };
         self.durable(next.unwrap_or(upto));
     }
 
-    /// Whether the member had better go on while another thread syncs what it has appended.
+    /// Whether the batch is large enough to be synced on another thread while the member continues.
     fn has_large_batch(&self) -> bool {
         self.batch.records
             >= match self.member.order() {
@@ -69,7 +70,7 @@ impl Driver {
             }
     }
 
-    /// Has the member apply what it has deferred, and sends what follows from that.
+    /// Has the member apply its deferred entries, and sends the resulting messages.
     pub(super) fn apply_deferred(&mut self) {
         if self.member.defers() && !self.is_over {
             self.member.apply_deferred(self.clock.now(), self.clock.wall(), &mut self.outputs);
@@ -88,10 +89,11 @@ impl Driver {
     }
 }
 
-/// The smallest batch for which another thread does the sync. To apply fewer records takes less
-/// time than two threads need to wake each other.
+/// The smallest batch that is synced on another thread. Applying fewer records takes less time than
+/// the handoff between two threads.
 const OVERLAPPED_MIN: u64 = 64;
-/// The same where members pass a token: while one waits for its disk, all others wait for the token.
+/// The same threshold for a token ring, where all other members wait for the token while one waits
+/// for its disk.
 const OVERLAPPED_MIN_WITH_TOKEN: u64 = 8;
-/// How often to look whether a sync has ended without a word.
+/// How often to check for a sync that ended without a wakeup.
 const SYNC_LOOK: Duration = Duration::from_millis(100);

@@ -1,9 +1,9 @@
-//! How long voters take to acknowledge proposals, for the metric `ack_latency`.
+//! How long voters take to acknowledge proposals, for the `ack_latency` metric.
 //!
-//! A leader follows one proposal in so many, those whose zxid is a multiple of
-//! `leader.ackLoggingFrequency`, until it is decided. As in ZooKeeper an acknowledgement that comes
-//! later is not counted, and the leader is one of the voters. While no such proposal is under way
-//! this costs nothing but a division for each.
+//! A leader samples the proposals whose zxid is a multiple of `leader.ackLoggingFrequency`, and
+//! tracks each until it is decided. As in ZooKeeper, later acknowledgements are not counted, and
+//! the leader counts as a voter. While no sampled proposal is in flight, the only cost is one
+//! division per proposal.
 
 use super::latencies::{since, stamp};
 use base::{NodeId, WallTime, Zxid};
@@ -12,7 +12,7 @@ use node::Order;
 use std::collections::VecDeque;
 use std::num::NonZeroU32;
 
-/// The proposals of this leader that are measured and not decided.
+/// This leader's sampled proposals that are not decided yet.
 #[derive(Debug)]
 pub(super) struct Samples {
     every: Option<NonZeroU32>,
@@ -22,14 +22,14 @@ pub(super) struct Samples {
 #[derive(Debug)]
 struct Sample {
     at: Zxid,
-    /// The time stamp in the transaction.
+    /// The transaction's timestamp.
     stamp: WallTime,
     /// The voters that have acknowledged it.
     voters: Vec<NodeId>,
 }
 
 impl Samples {
-    /// Measures one proposal in so many; `None` measures nothing.
+    /// Samples one proposal in `every`; `None` disables sampling.
     pub(super) fn new(every: Option<NonZeroU32>) -> Samples {
         Samples { every, waiting: VecDeque::new() }
     }
@@ -38,7 +38,7 @@ impl Samples {
         self.waiting.is_empty()
     }
 
-    /// This leader proposes a transaction.
+    /// Records that this leader proposes a transaction.
     pub(super) fn proposed(&mut self, (at, record): (Zxid, &[u8])) {
         let is_measured = self.every.is_some_and(|every| at.0 % i64::from(every.get()) == 0);
         if is_measured
@@ -49,7 +49,8 @@ impl Samples {
         }
     }
 
-    /// A voter has everything up to a zxid on its disk. Up to `decided` a quorum had it before.
+    /// Records that `voter` has everything up to `upto` on disk. A quorum had already acknowledged
+    /// everything up to `decided`.
     pub(super) fn acknowledged(
         &mut self,
         (voter, upto): (NodeId, Zxid),
@@ -68,18 +69,18 @@ impl Samples {
         }
     }
 
-    /// Everything up to `upto` is decided.
+    /// Records that everything up to `upto` is decided.
     pub(super) fn decided(&mut self, upto: Zxid) {
         while self.waiting.pop_front_if(|sample| sample.at <= upto).is_some() {}
     }
 
-    /// The member has lost its place: what waits may never be decided.
+    /// Discards pending samples when the member stops serving, because they may never be decided.
     pub(super) fn forget(&mut self) {
         self.waiting.clear();
     }
 }
 
-/// Proposals that are measured at a time. More can only wait if there is no quorum.
+/// The maximum number of samples tracked. More can be pending only if there is no quorum.
 const WAITING_MAX: usize = 1024;
 
 #[cfg(test)]
@@ -113,7 +114,7 @@ mod tests {
             let learner = (NodeId(voter), Zxid(upto));
             samples.acknowledged(learner, Zxid(decided), WallTime(wall), &mut acks);
         };
-        ack(&mut samples, 1, 5, 4, 101); // before the first that is measured, 6
+        ack(&mut samples, 1, 5, 4, 101); // before 6, the first sampled proposal
         ack(&mut samples, 1, 8, 4, 104);
         ack(&mut samples, 1, 8, 4, 120);
         ack(&mut samples, 2, 10, 4, 107); // 6 and 9

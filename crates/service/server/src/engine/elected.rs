@@ -1,4 +1,4 @@
-//! What Raft and Paxos take from the configuration in the same way.
+//! Configuration that is translated in the same way for Raft, Paxos and Totem.
 
 use super::EngineError;
 use crate::settings::Settings;
@@ -9,15 +9,15 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 use wire::quorum::{Address, Membership, Rules};
 
-/// The members with which this server begins.
+/// The initial membership of this server.
 ///
 /// # Errors
-/// If it is to join an ensemble, and there is none without it.
+/// If the server is configured to join an ensemble, but the other servers do not form one.
 pub(super) fn membership(ensemble: &Ensemble) -> Result<Membership, EngineError> {
     if ensemble.engine.joins { others(ensemble) } else { Ok(ensemble.committed.clone()) }
 }
 
-/// The addresses to listen on, if they are not those that the others call.
+/// The addresses to listen on, if they differ from the addresses that other members dial.
 pub(super) fn listen(ensemble: &Ensemble) -> Option<Addresses> {
     let own = ensemble.own().addresses().iter().map(|address| address.quorum_port);
     let ports: BTreeSet<u16> = own.collect();
@@ -47,7 +47,7 @@ pub(super) fn shared_settings(settings: &Settings, ensemble: &Ensemble) -> Vec<S
     shared
 }
 
-/// The members without this server, which joins them only later, by a reconfiguration.
+/// The membership without this server, which joins later through a reconfiguration.
 fn others(ensemble: &Ensemble) -> Result<Membership, EngineError> {
     let me = ensemble.me.0.to_string();
     let rules = Rules { standalone: false, ..ensemble.rules };
@@ -74,6 +74,6 @@ pub(super) fn limits(settings: &Settings, ensemble: &Ensemble) -> Limits {
 
 /// How much larger an entry can be than the largest field in it.
 const ITEM_EXTRA_BYTES: usize = 64 * 1024;
-/// With shorter times, a busy machine would lose its leader for no reason.
+/// With shorter timeouts, a busy machine would cause spurious elections.
 const ELECTION_MIN: Duration = Duration::from_millis(100);
 const HEARTBEAT_MIN: Duration = Duration::from_millis(10);

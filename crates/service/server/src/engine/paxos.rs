@@ -1,4 +1,4 @@
-//! Turns the configuration into that of Paxos, and reads the promise in a journal.
+//! Builds the Paxos configuration, and reads the promised ballot from a journal.
 
 use super::{EngineError, cluster_id, elected};
 use crate::settings::Settings;
@@ -9,7 +9,7 @@ use config::Ensemble;
 use node::PaxosConfig;
 
 /// # Errors
-/// If Paxos cannot run with these members, or with such quorums of them.
+/// If Paxos cannot run with these members or this write quorum.
 pub(super) fn config(settings: &Settings, ensemble: &Ensemble) -> Result<PaxosConfig, EngineError> {
     let engine = &ensemble.engine;
     let cluster = cluster_id(&engine.cluster);
@@ -26,7 +26,7 @@ pub(super) fn config(settings: &Settings, ensemble: &Ensemble) -> Result<PaxosCo
     Ok(config)
 }
 
-/// The ballot that this member has promised last.
+/// The last ballot that this member promised.
 pub(super) fn promised(log: &Log) -> Ballot {
     let register = |name| log.registers.get(name).map_or(0, |value| value.cast_unsigned());
     Ballot { round: register(ROUND), node: NodeId(register(NODE)) }

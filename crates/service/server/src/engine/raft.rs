@@ -1,4 +1,4 @@
-//! Turns the configuration into that of Raft.
+//! Builds the Raft configuration.
 
 use super::{EngineError, cluster_id, elected};
 use crate::settings::Settings;

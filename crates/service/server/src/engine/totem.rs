@@ -1,4 +1,4 @@
-//! Turns the configuration into that of Totem.
+//! Builds the Totem configuration.
 
 use super::{EngineError, cluster_id, elected};
 use crate::settings::Settings;
@@ -15,7 +15,8 @@ pub(super) fn config(settings: &Settings, ensemble: &Ensemble) -> Result<TotemCo
         config.engine.listen = listen;
     }
     config.engine.limits = elected::limits(settings, ensemble);
-    // A killed process is noticed by its connections. This is for hosts and networks that are gone.
+    // A killed process is detected through its closed connections. These timeouts detect host and
+    // network failures.
     config.engine.timing = Timing::of(config.engine.limits.election_timeout / 2);
     if let Some(udp) = &ensemble.engine.udp {
         config.engine.use_udp(udp.group.map(|group| group.to_string()));

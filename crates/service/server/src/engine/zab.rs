@@ -1,4 +1,4 @@
-//! Turns the configuration into that of ZAB.
+//! Builds the ZAB configuration.
 
 use crate::settings::{RECENT_BYTES_MAX, Settings, bytes};
 use config::Ensemble;
@@ -23,8 +23,7 @@ fn limits(settings: &Settings, ensemble: &Ensemble) -> Limits {
         Some(_) => ReadLogLimit::Host,
         None => ReadLogLimit::Never,
     };
-    // A packet must have room for the largest stored record, in a proposal, and for the largest
-    // request of a client.
+    // A packet must fit a proposal with the largest stored record, and the largest client request.
     let packet_size_max = settings.keeper.field_size_max.saturating_add(PACKET_EXTRA_BYTES);
     Limits {
         tick: settings.config.sessions.tick,

@@ -1,4 +1,4 @@
-//! Everything that is measured, at one moment: for `mntr`, the admin server and Prometheus.
+//! A point-in-time copy of all metrics, for `mntr`, the admin server and Prometheus.
 
 use super::Facts;
 use crate::counters::Counters;
@@ -22,7 +22,7 @@ pub struct Measured {
 }
 
 impl Measured {
-    /// The metrics under their names.
+    /// A view of the metrics by name.
     #[must_use]
     pub fn view(&self) -> View<'_> {
         let identity = Identity {
@@ -39,7 +39,7 @@ impl Measured {
 }
 
 impl Facts {
-    /// Copies all metrics. Each lock is held for the copy of one thread's figures.
+    /// Copies all metrics. Each lock is held only while one thread's counters are copied.
     #[must_use]
     pub fn measured(&self) -> Measured {
         let Counters { traffic, mut metrics, auth_failures, proposal_sizes, ring, .. } =
@@ -84,7 +84,7 @@ impl Facts {
             outstanding_requests: count(self.service.inbox.outstanding()),
             connection_drop_probability: self.service.limits.drop_probability(),
             outstanding_tls_handshake: count(self.service.handshakes_under_way()),
-            // Their number is known: they are not counted one by one.
+            // The iterator knows its length, so this does not visit the sessions.
             global_sessions: count(tree.sessions().size_hint().0),
             local_sessions,
             znode_count: count(tree.node_count()),
@@ -107,7 +107,7 @@ impl Facts {
 }
 
 fn quota_gauges(quota: &tree::Quota) -> QuotaGauges {
-    // If both limits are set, the strict one is shown.
+    // If both limits are set, the hard limit is reported.
     let limit = |hard: i64, soft: i64| if hard >= 0 { hard } else { soft };
     QuotaGauges {
         namespace: quota.path.trim_start_matches('/').split('/').next().unwrap_or("").to_owned(),

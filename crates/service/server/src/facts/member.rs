@@ -1,4 +1,4 @@
-//! What a server shows of its role in its ensemble.
+//! Reports the server's role in its ensemble.
 
 use super::Facts;
 use crate::standing::Standing;
@@ -10,7 +10,7 @@ use node::Status;
 use wire::quorum::{PeerAddress, PeerType};
 
 impl Facts {
-    /// What the server is for clients, for words that are answered only while it serves some.
+    /// The server's role toward clients, for words that are answered only while it is serving.
     pub(super) fn known_mode(&self) -> Mode {
         self.mode.unwrap_or(Mode::Standalone)
     }
@@ -19,7 +19,7 @@ impl Facts {
         self.mode == Some(Mode::Leader)
     }
 
-    /// The member's role and progress in its ensemble; `None` on a server alone.
+    /// The member's role and progress in its ensemble; `None` on a standalone server.
     #[must_use]
     pub fn status(&self) -> Option<&Status> {
         self.standing.as_ref().map(|standing| &standing.status)
@@ -40,7 +40,7 @@ impl Facts {
         Some(master.0.cast_signed())
     }
 
-    /// How many observers follow this follower; `None` if it takes none.
+    /// The number of observers that follow this follower; `None` if it does not serve observers.
     pub(super) fn synced_observers(&self) -> Option<i64> {
         let status = self.status().filter(|status| status.serves_observers)?;
         Some(number(status.observers.len()))
@@ -66,7 +66,7 @@ impl Facts {
         })
     }
 
-    /// For how long it has served without a break, in milliseconds.
+    /// How long the server has been serving without interruption, in milliseconds.
     pub(super) fn uptime_ms(&self) -> i64 {
         let since = match &self.standing {
             None => Some(Time::ZERO),
@@ -77,8 +77,8 @@ impl Facts {
         i64::try_from(uptime.as_millis()).unwrap_or(i64::MAX)
     }
 
-    /// The sessions as this server knows them: only the leader, or a server alone, knows when each
-    /// expires.
+    /// This server's view of the sessions. Only a leader or a standalone server knows their expiry
+    /// times.
     pub(super) fn sessions(&self) -> Sessions {
         if matches!(self.mode, Some(Mode::Follower | Mode::Observer | Mode::ReadOnly)) {
             let tree = self.service.hub.tree();
@@ -89,14 +89,14 @@ impl Facts {
         Sessions::Tracked(self.buckets(Keeper::expiry))
     }
 
-    /// Local sessions, which only this server knows; `None` if there cannot be any.
+    /// Local sessions, which only this server knows; `None` if they are not enabled.
     pub(super) fn local_sessions(&self) -> Option<Buckets<SessionId>> {
         self.has_local_sessions().then(|| self.buckets(Keeper::local_sessions))
     }
 
     pub(super) fn local_sessions_count(&self) -> i64 {
         if !self.has_local_sessions() {
-            return 0; // found out without the driver, which may be waiting for the disk
+            return 0; // avoids locking the driver, which may be waiting for the disk
         }
         number(self.service.look(|driver| driver.member.keeper().local_sessions().len()))
     }

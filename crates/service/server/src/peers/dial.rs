@@ -1,8 +1,9 @@
-//! Connects to another member. Names are looked up each time, so a member may move behind its name.
+//! Connects to another member. Host names are resolved on every attempt, so a member's IP address
+//! may change.
 //!
-//! A member with several addresses is dialled at all of them at the same time, and the first
-//! connection is used. If a name stands for several addresses, the next one is tried when the one
-//! before has failed or takes longer than 250 ms.
+//! A member with several addresses is dialled at all of them concurrently, and the first connection
+//! wins. If a name resolves to several addresses, the next one is tried when the previous one has
+//! failed or takes longer than 250 ms.
 
 use super::home::{Fact, Home, Place};
 use super::opening;
@@ -50,7 +51,7 @@ pub(super) async fn run(
     }
 }
 
-/// Connects. Returns also the names of the other side if the link has yet to log in there.
+/// Connects. Also returns the peer's host names if the link still has to authenticate to it.
 async fn open(
     home: &Home,
     channel: Channel,
@@ -91,7 +92,7 @@ pub(super) fn prepare(stream: &TcpStream, keepalive: bool) -> io::Result<()> {
     Ok(())
 }
 
-/// The socket addresses of `host:port` at the moment, IPv4 first.
+/// Resolves `host:port` to socket addresses, IPv4 first.
 pub(super) async fn resolve(address: &str) -> Result<Vec<SocketAddr>, String> {
     if let Ok(known) = address.parse() {
         return Ok(vec![known]);
@@ -99,7 +100,7 @@ pub(super) async fn resolve(address: &str) -> Result<Vec<SocketAddr>, String> {
     let parts = address.rsplit_once(':').and_then(|(host, port)| Some((host, port.parse().ok()?)));
     let (host, port): (_, u16) = parts.ok_or_else(|| format!("{address}: there is no port"))?;
     let name = (base::resolvable_host(host).to_owned(), port);
-    // The system's look-up blocks.
+    // The system resolver blocks.
     let found = spawn_blocking(move || look_up(name)).await;
     let found = found.map_err(io::Error::other).and_then(|result| result);
     let found = found.map_err(|error| format!("{address}: {error}"))?;
@@ -109,7 +110,7 @@ pub(super) async fn resolve(address: &str) -> Result<Vec<SocketAddr>, String> {
     Ok(found)
 }
 
-/// The first connection that is made, and the address that it was made to.
+/// The first connection to be established, and its address.
 async fn first_of(to: &Addresses) -> Result<(TcpStream, &str), String> {
     let mut attempts = JoinSet::new();
     for index in 0..to.len() {
@@ -147,5 +148,5 @@ async fn one(address: &str) -> Result<TcpStream, String> {
     }
 }
 
-/// Time that one address of a name has before the next is tried as well.
+/// The head start that one address of a name gets before the next is tried in parallel.
 const HEAD_START: Duration = Duration::from_millis(250);

@@ -1,4 +1,5 @@
-//! What the tasks of all links share: the member's inbox, the workers' runtimes and the settings.
+//! State shared by the tasks of all links: the member's inbox, the workers' runtimes and the
+//! settings.
 
 use super::link::Link;
 use super::login::PeerLogins;
@@ -18,67 +19,69 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::runtime::Handle;
 
-/// How connections to other members are made.
+/// Settings for connections to other members.
 #[derive(Clone, Debug)]
 pub(crate) struct PeerSettings {
-    /// Time for a connection to be made, including the look-up of names.
+    /// The timeout for establishing a connection, including name resolution.
     pub(crate) connect_timeout: Duration,
     /// Whether the system probes a silent connection (TCP keepalive).
     pub(crate) tcp_keepalive: bool,
-    /// The encryption; `None` if all connections are plain.
+    /// The TLS configuration; `None` if all connections are plaintext.
     pub(crate) tls: Option<Arc<PeerTls>>,
-    /// How members log in to each other; `None` if they do not.
+    /// How members authenticate to each other; `None` if they do not.
     pub(crate) logins: Option<Arc<PeerLogins>>,
-    /// The port for datagrams, but for its address; `None` if the engine sends none.
+    /// The options of the datagram port, except its address; `None` if the engine sends no
+    /// datagrams.
     pub(crate) udp: Option<datagrams::Options>,
 }
 
-/// An event of the links, or the answer to a read of the disk. The inbox keeps them in order.
+/// A link event, or the result of a disk read. The inbox keeps them in order.
 #[derive(Debug)]
 pub(crate) enum Fact {
-    /// A connection was made.
+    /// A connection was established.
     Up {
         link: Arc<Link>,
-        /// The opening of the port that accepted it; `None` if this server has dialled.
+        /// The generation of the listener that accepted the connection; `None` if this server
+        /// dialled.
         listening: Option<u64>,
     },
-    /// The connection is gone, or could not be made.
+    /// The connection was lost, or could not be established.
     Down { link: LinkId, reason: String },
     /// Bytes have arrived.
     Received { link: LinkId, bytes: Bytes },
-    /// The port for datagrams is open.
+    /// The datagram port is open.
     UdpOpened { udp: Box<Udp>, listening: u64 },
-    /// A link for datagrams has its address.
+    /// The address of a datagram link was resolved.
     UdpDialled { link: LinkId, to: SocketAddr },
-    /// Datagrams wait at the port.
+    /// The datagram port is readable.
     UdpReadable,
     /// A port could not be opened.
     ListenFailed { channel: Channel, listening: u64, reason: String },
-    /// The result of a read of the disk that the member has asked for.
+    /// The result of a disk read that the member requested.
     Answer(Input),
 }
 
-/// A worker, as a place for tasks.
+/// A worker and its runtime, on which link tasks are spawned.
 #[derive(Clone, Debug)]
 pub(crate) struct Place {
     pub(crate) runtime: Handle,
     pub(crate) worker: Arc<Worker>,
 }
 
-/// What the tasks of all links share.
+/// State shared by the tasks of all links.
 #[derive(Debug)]
 pub(crate) struct Home {
     inbox: Arc<Inbox>,
     places: Vec<Place>,
     pub(super) settings: PeerSettings,
     turn: AtomicUsize,
-    /// How many connections were accepted so far, which numbers them.
+    /// The number of connections accepted so far, from which their ids are derived.
     accepted: AtomicU64,
-    /// Limits the log of connections that were refused.
+    /// Rate-limits log messages about rejected connections.
     pub(super) refusals: Mutex<Quiet>,
-    /// Limits the log of this member's logins that others have refused.
+    /// Rate-limits log messages about this member's failures to authenticate to others.
     pub(super) failures: Mutex<Quiet>,
-    /// How many accepted connections are open.
+    /// The number of accepted connections that are open.
     pub(super) seats: AtomicUsize,
 }
 
@@ -96,29 +99,30 @@ impl Home {
         }
     }
 
-    /// The worker for the next task, each in its turn.
+    /// The worker for the next task, chosen round-robin.
     ///
     /// # Panics
-    /// If there are no workers. A server without them has no links either.
+    /// If there are no workers. A server without workers has no links either.
     pub(super) fn place(&self) -> &Place {
         let turn = self.turn.fetch_add(1, Ordering::Relaxed);
         &self.places[turn % self.places.len()]
     }
 
-    /// Logs that another member has refused this one, or would if it had something to show.
+    /// Logs that authentication to another member failed, because it was rejected or this member
+    /// has no credentials.
     pub(super) fn login_failed(&self, remote: SocketAddr, error: &io::Error) {
         if let Some(more) = lock(&self.failures).speak() {
             tracing::warn!(more, %remote, %error, "cannot log in at another member");
         }
     }
 
-    /// The number for the next accepted connection.
+    /// The id for the next accepted connection.
     pub(super) fn next_accepted(&self) -> LinkId {
         LinkId::accepted(self.accepted.fetch_add(1, Ordering::Relaxed))
     }
 
     /// Puts an event into the inbox, and has the worker drive the member once its ready tasks have
-    /// had their turn.
+    /// run.
     pub(super) fn tell(&self, worker: &Worker, fact: Fact) {
         self.inbox.tell(fact);
         worker.kick.notify_one();

@@ -1,11 +1,12 @@
-//! One link, as the member's driver and the link's task share it.
+//! The state of one link, shared by the member's driver and the link's task.
 //!
-//! While nothing waits, the driver writes to the socket itself. What the socket does not take is
-//! queued, and the task writes it later. Invariant: while anything is queued, only the task writes;
-//! otherwise bytes could overtake each other.
+//! While the queue is empty, the driver writes to the socket directly. Bytes that the socket does
+//! not accept are queued, and the task writes them later.
 //!
-//! A thread that locks a link holds no other lock and takes none meanwhile but that of its cipher, so
-//! this lock cannot be part of a deadlock.
+//! Invariant: while anything is queued, only the task writes. Otherwise bytes could be reordered.
+//!
+//! A thread that locks a link holds no other lock, and takes none except the lock of the link's
+//! cipher, so this lock cannot be part of a deadlock.
 
 use super::outgoing::{Next, Outgoing, write_some};
 use super::queue::{Queue, Queued};
@@ -28,17 +29,17 @@ pub(crate) struct Link {
     state: Mutex<State>,
     /// Bytes that the task has read and the member has not handled.
     unhandled: AtomicUsize,
-    /// Whether the task reads only when the member has handled all bytes before.
+    /// Whether the task reads only after the member has handled all earlier bytes.
     is_paced: AtomicBool,
 }
 
 #[derive(Default)]
 struct State {
     outgoing: Outgoing,
-    /// Wakes the task, if that waits.
+    /// Wakes the task if it is waiting.
     waker: Option<Waker>,
     is_closing: bool,
-    /// Whether the frames of the member wait, because the task has yet to log in.
+    /// Whether the member's frames are held back because the task has not authenticated yet.
     is_held: bool,
     /// Why nothing more can be written.
     failure: Option<String>,
@@ -68,8 +69,7 @@ impl Link {
         &self.socket
     }
 
-    /// Takes the frames, and sends them after everything that was sent before. Never waits for the
-    /// other side.
+    /// Takes the frames, and sends them after everything sent earlier. Never blocks on the peer.
     pub(super) fn send(&self, frames: &mut Vec<Bytes>) {
         let mut state = lock(&self.state);
         let State { outgoing, failure, is_held, queue, .. } = &mut *state;
@@ -81,7 +81,7 @@ impl Link {
             let result = write_some(frames, |slices| self.socket.write(slices));
             match result {
                 Ok(mut written) => {
-                    // What is left after the last whole frame stays in place.
+                    // Keep the bytes that follow the last completely written frame.
                     let whole = frames
                         .iter()
                         .take_while(|frame| {
@@ -99,7 +99,7 @@ impl Link {
             }
             if frames.is_empty() {
                 queue.passed(count);
-                // Encrypted bytes that the socket did not take are left to the task.
+                // The task flushes encrypted bytes that the socket did not accept.
                 if self.socket.wants_flush() {
                     wake(&mut state);
                 }
@@ -118,7 +118,7 @@ impl Link {
         wake(&mut state);
     }
 
-    /// Keeps the frames of the member until [`Link::release`].
+    /// Holds back the member's frames until [`Link::release`].
     pub(super) fn hold(&self) {
         lock(&self.state).is_held = true;
     }
@@ -135,26 +135,26 @@ impl Link {
         }
     }
 
-    /// Has the task write what was kept.
+    /// Lets the task write the frames that were held back.
     pub(super) fn release(&self) {
         lock(&self.state).is_held = false;
     }
 
-    /// Takes the figures of the queue since the last call.
+    /// Takes the queue statistics collected since the last call.
     pub(super) fn take_queued(&self) -> Queued {
         let mut state = lock(&self.state);
         let State { outgoing, queue, .. } = &mut *state;
         queue.take(outgoing.take_waits())
     }
 
-    /// Begins the figures of the queue anew, because the other side is no learner, or not yet.
+    /// Resets the queue statistics, because the peer is not a learner, or not yet.
     pub(super) fn forget_queued(&self) {
         let mut state = lock(&self.state);
         state.outgoing.take_waits();
         state.queue = Queue::default();
     }
 
-    /// Sends the bytes of a source after everything that was sent before.
+    /// Sends the bytes of a source after everything sent earlier.
     pub(super) fn send_source(&self, source: Box<dyn Source>) {
         let mut state = lock(&self.state);
         if state.failure.is_none() {
@@ -163,8 +163,8 @@ impl Link {
         }
     }
 
-    /// Notes that nothing more can be written. The task reports it after it has read what is still
-    /// there.
+    /// Records that nothing more can be written. The task reports the failure after it has read the
+    /// remaining input.
     pub(super) fn fail(&self, reason: String) {
         self.fail_locked(&mut lock(&self.state), reason);
     }
@@ -175,7 +175,7 @@ impl Link {
         wake(state);
     }
 
-    /// Closes the link after everything that was sent is written.
+    /// Closes the link once all queued output is written.
     pub(super) fn close(&self) {
         let mut state = lock(&self.state);
         state.is_closing = true;
@@ -196,29 +196,29 @@ impl Link {
         lock(&self.state).outgoing.next()
     }
 
-    /// Notes that the task has written this many bytes.
+    /// Records that the task has written `size` bytes.
     pub(super) fn taken(&self, size: usize) {
         lock(&self.state).outgoing.taken(size);
     }
 
-    /// Gives a source back after the task has had a piece made; without a piece, the source is at
-    /// its end.
+    /// Returns a source after the task has had it produce a chunk. No chunk means that the source
+    /// is exhausted.
     pub(super) fn produced(&self, source: Box<dyn Source>, chunk: Option<Bytes>) {
         lock(&self.state).outgoing.produced(source, chunk);
     }
 
-    /// Notes that this many bytes go to the member.
+    /// Records that `size` bytes were passed to the member.
     pub(super) fn received(&self, size: usize) {
         self.unhandled.fetch_add(size, Ordering::SeqCst);
     }
 
-    /// Whether so many bytes wait for the member that the task must not read more. The task is
-    /// woken when that has changed.
+    /// Whether so many bytes are waiting for the member that the task must stop reading
+    /// (backpressure). The task is woken when that changes.
     pub(super) fn is_full(&self) -> bool {
         self.unhandled.load(Ordering::SeqCst) > self.unhandled_max()
     }
 
-    /// Says whether the task reads only when the member has handled all bytes before.
+    /// Sets whether the task reads only after the member has handled all earlier bytes.
     pub(super) fn pace(&self, is_paced: bool) {
         if self.is_paced.swap(is_paced, Ordering::SeqCst) != is_paced {
             wake(&mut lock(&self.state));
@@ -233,7 +233,7 @@ impl Link {
         if self.is_paced() { 0 } else { UNHANDLED_MAX }
     }
 
-    /// Notes that the member handles this many bytes.
+    /// Records that the member has handled `size` bytes.
     pub(super) fn handled(&self, size: usize) {
         let before = self.unhandled.fetch_sub(size, Ordering::SeqCst);
         let max = self.unhandled_max();
@@ -249,6 +249,6 @@ fn wake(state: &mut State) {
     }
 }
 
-/// Bytes of one link that may wait for a busy member. After that the link is not read, and more
-/// bytes stay with the other side.
+/// The number of bytes per link that may wait for a busy member. Beyond that the link is not read,
+/// and further bytes stay with the peer.
 const UNHANDLED_MAX: usize = 8 << 20;

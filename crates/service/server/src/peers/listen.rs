@@ -1,7 +1,7 @@
 //! Accepts connections from other members.
 //!
-//! One task has all sockets of a channel. When it has ended they are closed, so the task that
-//! listens on the same port next can wait for that.
+//! One task owns all sockets of a channel. They are closed when it ends, so the next task that
+//! listens on the same port can wait for that.
 
 use super::dial::{prepare, resolve};
 use super::home::{Fact, Home, Place};
@@ -23,7 +23,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-/// One opening of a port, until its task is aborted.
+/// One generation of a port's listener. It lasts until its task is aborted.
 #[derive(Debug)]
 pub(super) struct Listening {
     pub(super) home: Arc<Home>,
@@ -34,7 +34,8 @@ pub(super) struct Listening {
 }
 
 impl Listening {
-    /// Waits until the sockets of the task `before` are closed, opens its own, and accepts.
+    /// Waits until the previous task, `before`, has closed its sockets, then binds its own and
+    /// accepts.
     pub(super) async fn run(self, before: Option<JoinHandle<()>>) {
         if let Some(before) = before {
             let _ = before.await; // it was aborted
@@ -100,8 +101,8 @@ struct Accepted {
 }
 
 impl Accepted {
-    /// Starts the link once the other side has proved who it is, if it has to. The member hears
-    /// nothing of a connection that fails before.
+    /// Starts the link once the peer has authenticated, if that is required. The member is not
+    /// notified of a connection that fails earlier.
     async fn open(self, place: Place, stream: TcpStream, remote: SocketAddr) {
         let Accepted { home, id, channel, seat } = self;
         let settings = &home.settings;
@@ -124,7 +125,7 @@ impl Accepted {
                     Made { id, channel, opened, logs_in: None, seat: Some(seat) },
                 );
             }
-            // As those do that only look whether somebody listens.
+            // Typical of probes that only check whether the port is open.
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
                 tracing::debug!(%remote, "a connection ended before it had begun");
             }
@@ -145,8 +146,8 @@ async fn accept(listeners: &[TcpListener]) -> io::Result<(TcpStream, SocketAddr)
     .await
 }
 
-/// Waits a little after an error, which may be over soon. Without files or memory the connection
-/// stays in the system's queue.
+/// Backs off briefly after an error, which may be transient. When file descriptors or memory run
+/// out, the connection stays in the backlog.
 async fn accept_failed(error: &io::Error, quiet: &mut Quiet) {
     if let Some(Errno::INTR | Errno::CONNABORTED | Errno::PROTO) = Errno::from_io_error(error) {
         return;
@@ -159,8 +160,8 @@ async fn accept_failed(error: &io::Error, quiet: &mut Quiet) {
     tokio::time::sleep(BACK_OFF).await;
 }
 
-/// Opens all addresses. If another program uses one of them, this fails. Any other address that
-/// cannot be opened is left out, as long as one is left.
+/// Binds all addresses. Fails if another program is using one of them. An address that cannot be
+/// bound for any other reason is skipped, as long as at least one remains.
 async fn bind_all(addresses: &Addresses) -> Result<Vec<TcpListener>, String> {
     let (mut listeners, mut missing) = (Vec::new(), Vec::new());
     for address in addresses.iter() {
@@ -194,7 +195,7 @@ fn bind(address: SocketAddr) -> io::Result<TcpListener> {
     TcpListener::from_std(bind_to(address, BACKLOG, false)?)
 }
 
-/// Connections that may wait to be accepted: all other members at once, and more.
+/// The listen backlog: more than enough for all other members to connect at once.
 const BACKLOG: i32 = 128;
-/// Time before the next try after an error that will not pass at once.
+/// The delay before a retry after an error that does not clear immediately.
 const BACK_OFF: Duration = Duration::from_millis(100);

@@ -1,11 +1,12 @@
-//! Logins between members, on new connections.
+//! SASL authentication between members, on new connections.
 //!
-//! A member that connects logs in before it says anything else, as ZooKeeper's members do. Only on
-//! the port for elections it first says who it is. The member that accepts hears nothing of a
-//! connection before its login is over, so a stranger cannot replace the connection of a member.
+//! As in ZooKeeper, a connecting member authenticates before it sends anything else. The exception
+//! is the election port, where it first sends its id. The accepting member is not notified of a
+//! connection until authentication is complete, so an unauthenticated peer cannot replace a
+//! member's connection.
 //!
-//! While an ensemble changes from without logins to with them, a member accepts both. The first
-//! bytes tell which.
+//! While authentication is being rolled out in an ensemble, a member accepts connections with and
+//! without it, and distinguishes them by their first bytes.
 
 use super::opening::{Fresh, Transport};
 use broadcast::Channel;
@@ -22,24 +23,24 @@ use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 use wire::quorum::opening_len;
 
-/// How members log in to each other.
+/// How members authenticate to each other.
 #[derive(Debug)]
 pub(crate) struct PeerLogins {
-    /// The members that can log in here.
+    /// Verifies the credentials of connecting members.
     pub(crate) guests: Arc<dyn Acceptor>,
-    /// The hosts on which members run. Tickets of others are refused.
+    /// The hosts on which members run. Kerberos tickets of other hosts are rejected.
     pub(crate) hosts: Hosts,
-    /// Whether they must.
+    /// Whether connecting members must authenticate.
     pub(crate) required: bool,
-    /// The name of this member, and what proves it; `None` if it does not log in at others.
+    /// This member's name and credentials; `None` if it does not authenticate to others.
     pub(crate) own: Option<Arc<dyn Credentials>>,
-    /// The channel on which a member first says who it is, and then logs in.
+    /// The channel on which a member sends its id before it authenticates.
     pub(crate) names_first: Option<Channel>,
-    /// How many logins there were here, which numbers them.
+    /// The number of authentication attempts by peers so far, used to number them.
     pub(crate) count: AtomicU64,
 }
 
-/// A connection during its login.
+/// A connection during authentication.
 pub(super) trait Line {
     /// Waits for bytes, and appends them. Returns false at the end of the stream.
     async fn read(&mut self, inbound: &mut Vec<u8>) -> io::Result<bool>;
@@ -66,11 +67,11 @@ impl Line for Transport {
 }
 
 impl PeerLogins {
-    /// Logs in on a connection that this server has made to a member with these names. Returns
-    /// whether the link has yet to do that, because the member must say first who it is.
+    /// Authenticates on an outgoing connection to the member with the names `hosts`. Returns `true`
+    /// if the link has to authenticate later instead, because the member must send its id first.
     ///
     /// # Errors
-    /// If the other side refuses the login, or the connection fails.
+    /// If the peer rejects the authentication, or the connection fails.
     pub(super) async fn dialled(
         &self,
         channel: Channel,
@@ -83,20 +84,20 @@ impl PeerLogins {
         self.log_in(&mut fresh.stream, &mut fresh.unread, hosts).await.map(|()| false)
     }
 
-    /// Waits for the login on a connection that this server has accepted.
+    /// Waits for the peer to authenticate on an accepted connection.
     ///
     /// # Errors
-    /// If the other side does not log in and must, or the connection fails.
+    /// If authentication is required and the peer does not authenticate, or the connection fails.
     pub(super) async fn accepted(&self, channel: Channel, fresh: &mut Fresh) -> io::Result<()> {
         let is_election = self.names_first == Some(channel);
         self.accept(&mut fresh.stream, &mut fresh.unread, is_election).await
     }
 
-    /// Logs in at the other side, if this member has a name for that. `hosts` are the other's names,
-    /// the likeliest one first, and `unread` is what came behind the login.
+    /// Authenticates to the peer, if this member has credentials. `hosts` are the peer's names, the
+    /// most likely first. `unread` receives any bytes that follow the authentication.
     ///
     /// # Errors
-    /// If the other side refuses it, or the connection fails.
+    /// If the peer rejects the authentication, or the connection fails.
     pub(super) async fn log_in(
         &self,
         line: &mut impl Line,
@@ -105,7 +106,7 @@ impl PeerLogins {
     ) -> io::Result<()> {
         let Some(own) = &self.own else { return Ok(()) };
         let (own, hosts) = (Arc::clone(own), hosts.to_vec());
-        // A ticket may have to come from a Kerberos server, and that blocks.
+        // Fetching a ticket from the Kerberos server may block.
         let begun = spawn_blocking(move || begin(&*own, &hosts));
         let client = match timeout(PROOF_WAIT_MAX, begun).await {
             Ok(begun) => begun??,
@@ -121,11 +122,11 @@ impl PeerLogins {
         Ok(())
     }
 
-    /// Waits for the login of the other side. With `is_election`, it first says who it is. `unread`
-    /// is everything that it has said besides its login.
+    /// Waits for the peer to authenticate. With `is_election`, the peer sends its id first.
+    /// `unread` receives everything that the peer has sent apart from the authentication.
     ///
     /// # Errors
-    /// If it does not log in and must, or the connection fails.
+    /// If authentication is required and the peer does not authenticate, or the connection fails.
     async fn accept(
         &self,
         line: &mut impl Line,
@@ -149,7 +150,7 @@ impl PeerLogins {
     }
 }
 
-/// Begins a login under the first name of the other side that there is proof for.
+/// Starts authentication with the first of the peer's names for which credentials are available.
 fn begin(own: &dyn Credentials, hosts: &[String]) -> io::Result<Box<dyn Initiator>> {
     let mut first = None;
     for host in hosts {
@@ -163,14 +164,14 @@ fn begin(own: &dyn Credentials, hosts: &[String]) -> io::Result<Box<dyn Initiato
     Err(first.map_or_else(|| io::ErrorKind::NotFound.into(), io::Error::other))
 }
 
-/// Sends what a side says. Returns whether its login needs more bytes.
+/// Sends the output of one authentication step. Returns whether the exchange needs more bytes.
 async fn exchange(line: &mut impl Line, next: Result<Next, NoLogin>) -> io::Result<bool> {
     let (bytes, goes_on) = match next {
         Ok(Next::Read) => return Ok(true),
         Ok(Next::Send(bytes)) => (bytes, true),
         Ok(Next::GoOn(bytes)) => (bytes, false),
         Err(NoLogin { farewell, reason }) => {
-            let _ = line.write(&farewell).await; // the reason counts
+            let _ = line.write(&farewell).await; // the rejection is the error to report
             return Err(io::Error::new(io::ErrorKind::PermissionDenied, reason));
         }
     };
@@ -180,8 +181,8 @@ async fn exchange(line: &mut impl Line, next: Result<Next, NoLogin>) -> io::Resu
     Ok(goes_on)
 }
 
-/// Takes the message by which a member says who it is. One that is malformed is left to the engine,
-/// which refuses it.
+/// Takes the opening message, in which a member sends its id. A malformed message is left to the
+/// engine, which rejects it.
 async fn opening(line: &mut impl Line, unread: &mut Vec<u8>) -> io::Result<Vec<u8>> {
     loop {
         match opening_len(unread) {
@@ -198,9 +199,10 @@ async fn opening(line: &mut impl Line, unread: &mut Vec<u8>) -> io::Result<Vec<u
 const NOT_ANSWERED: &str =
     "it closes the connection during the login: is quorum.auth.enableSasl true there?";
 const NO_PROOF: &str = "no Kerberos ticket yet: does the Kerberos server answer?";
-/// How long a login waits for a ticket: less than `cnxTimeout`, so that the log says what is missing.
-/// A later login finds the ticket if it has come meanwhile.
+/// How long authentication waits for a Kerberos ticket. It is shorter than `cnxTimeout`, so that
+/// the log names the actual cause. A later attempt uses the ticket if it has arrived by then.
 const PROOF_WAIT_MAX: Duration = Duration::from_secs(3);
-/// How long a member that need not log in may be silent before it is let in without a login. In an
-/// election some have nothing more to say; those that log in begin at once.
+/// If authentication is optional, how long a peer may be silent before it is admitted without it.
+/// In an election some peers have nothing more to send, whereas peers that authenticate start
+/// immediately.
 const SILENCE_MAX: Duration = Duration::from_secs(1);

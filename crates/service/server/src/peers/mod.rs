@@ -1,16 +1,16 @@
 //! Connections to the other members, called links. [`Peers`] performs the member's outputs
-//! `Listen`, `Dial`, `Send` and `Close`, and reports what happens on the links.
+//! `Listen`, `Dial`, `Send` and `Close`, and reports link events.
 //!
-//! [`Peers`] belongs to the member's driver and never waits. Each link also has a task ([`task`])
-//! on the runtime of some worker, beside the tasks of clients. When that task has read something,
-//! it leaves the bytes in the inbox, and the same worker then drives the member. What the member
-//! sends is written by the thread that drives it, all frames of a link with one call. So from the
-//! arrival of a message to the answer no thread has to be woken.
+//! [`Peers`] belongs to the member's driver and never blocks. Each link also has a task ([`task`])
+//! on one worker's runtime, alongside the client tasks. When that task has read something, it puts
+//! the bytes in the inbox, and the same worker then drives the member. The driving thread writes
+//! the member's output itself, with one call for all frames of a link. So no thread has to be woken
+//! between the arrival of a message and the response.
 //!
-//! Guarantee: the other side gets a prefix of what was sent, in order. The member hears that a link
-//! is up before anything else of it, and that it is down last. It hears nothing more of a link that
-//! it has closed, nor of new links on a port that it has given up. Links for datagrams ([`udp`])
-//! promise less.
+//! Guarantee: the peer receives a prefix of what was sent, in order. The first event that the
+//! member receives for a link is that it is up, and the last that it is down. The member receives
+//! no further events for a link that it has closed, and no new links from a port that it has
+//! closed. Datagram links ([`udp`]) have weaker guarantees.
 
 mod dial;
 mod home;
@@ -55,37 +55,37 @@ pub(crate) struct Peers {
     dialling: BTreeMap<LinkId, AbortHandle>,
     ports: BTreeMap<Channel, Port>,
     udp: Option<Box<Udp>>,
-    /// Datagrams that were read, until the member gets them.
+    /// Datagrams that were read but not yet passed to the member.
     datagrams: VecDeque<Bytes>,
-    /// How often ports were opened so far, which numbers each opening: events of an earlier one are
-    /// ignored.
+    /// The number of times that ports were opened, used as a listener generation: events of an
+    /// earlier generation are ignored.
     listenings: u64,
     /// Links whose frames [`Peers::flush`] has to write.
     unsent: Vec<LinkId>,
     /// See [`Peers::pace`].
     paced: Option<LinkId>,
-    /// The link that ended last, and the address of its other side, for the log.
+    /// The most recently closed link and its peer's address, for logging.
     last_gone: Option<(LinkId, SocketAddr)>,
-    /// The last figures of learners whose links have ended since [`Peers::take_queued`].
+    /// The final queue statistics of learners whose links have closed since [`Peers::take_queued`].
     last_queued: Vec<(NodeId, Queued)>,
 }
 
 #[derive(Debug)]
 struct Open {
     link: Arc<Link>,
-    /// What the member has sent since the last flush.
+    /// The frames that the member has sent since the last flush.
     frames: Vec<Bytes>,
-    /// Who is at the other end, if that is a learner of this member's.
+    /// The peer's id, if it is a learner of this member.
     learner: Option<NodeId>,
 }
 
 /// The port of a channel.
 #[derive(Debug)]
 struct Port {
-    /// The number of this opening, and its addresses; `None` while the port is closed.
+    /// The generation and addresses of the current listener; `None` while the port is closed.
     current: Option<(u64, Addresses)>,
-    /// The task that listened last. A new one waits for its end, because the port is free only
-    /// then.
+    /// The most recent listener task. A new one waits for it to end, because only then is the port
+    /// free.
     task: JoinHandle<()>,
 }
 
@@ -106,14 +106,14 @@ impl Peers {
         }
     }
 
-    /// Lets only tickets of the members in this configuration in from now on.
+    /// From now on, accepts Kerberos tickets only from the members in this configuration.
     pub(crate) fn members_are(&self, membership: &Membership) {
         if let Some(logins) = &self.home.settings.logins {
             logins.hosts.replace(hosts(membership));
         }
     }
 
-    /// The address of the other side, if the link is open or was the last to end.
+    /// The peer's address, if the link is open or was the last to close.
     pub(crate) fn remote(&self, link: LinkId) -> Option<SocketAddr> {
         if let Some(open) = self.open.get(&link) {
             return other_side(&open.link);
@@ -121,8 +121,8 @@ impl Peers {
         self.last_gone.filter(|(gone, _)| *gone == link).map(|(_, remote)| remote)
     }
 
-    /// Takes the figures of the queues for learners since the last call. `learner` says who is at the
-    /// other end of a link, if that is one.
+    /// Takes the statistics of the learners' queues since the last call. `learner` returns the id
+    /// of a link's peer if it is a learner.
     pub(crate) fn take_queued(
         &mut self,
         learner: impl Fn(LinkId) -> Option<NodeId>,
@@ -145,7 +145,7 @@ impl Peers {
         }
     }
 
-    /// Collects a frame; [`Peers::flush`] writes it.
+    /// Buffers a frame; [`Peers::flush`] writes it.
     pub(crate) fn send(&mut self, link: LinkId, frame: Bytes) {
         let Some(open) = self.open.get_mut(&link) else {
             if let Some(udp) = &mut self.udp {
@@ -162,7 +162,7 @@ impl Peers {
         open.frames.push(frame);
     }
 
-    /// Writes the collected frames as far as the sockets take them. The links' tasks write the
+    /// Writes as much of the buffered frames as the sockets accept. The links' tasks write the
     /// rest.
     pub(crate) fn flush(&mut self) {
         for link in self.unsent.drain(..) {
@@ -175,7 +175,7 @@ impl Peers {
         }
     }
 
-    /// Sends the bytes of a source after everything that was sent before.
+    /// Sends the bytes of a source after everything sent earlier.
     pub(crate) fn send_source(&mut self, link: LinkId, source: Box<dyn Source>) {
         if let Some(Open { link, frames, .. }) = self.open.get_mut(&link) {
             link.send(frames);
@@ -183,14 +183,15 @@ impl Peers {
         }
     }
 
-    /// Has this link bring one read in each round, and all others as much as has come.
+    /// Limits the link `paced` to one read per round. All other links deliver everything that has
+    /// arrived.
     pub(crate) fn pace(&mut self, paced: Option<LinkId>) {
         if std::mem::replace(&mut self.paced, paced) != paced {
             self.open.iter().for_each(|(id, open)| open.link.pace(paced == Some(*id)));
         }
     }
 
-    /// Begins to connect to another member. The link then comes up or goes down.
+    /// Starts connecting to another member. The link is later reported as up or down.
     pub(crate) fn dial(&mut self, link: LinkId, channel: Channel, to: Addresses) {
         let place = self.home.place();
         let dial = dial::run(Arc::clone(&self.home), place.clone(), link, channel, to);
@@ -198,7 +199,7 @@ impl Peers {
         self.dialling.insert(link, task.abort_handle());
     }
 
-    /// Closes a link after everything that was sent is written, or gives up dialling it.
+    /// Closes a link once all its output is written, or cancels dialling it.
     pub(crate) fn close(&mut self, link: LinkId) {
         if let Some(dialling) = self.dialling.remove(&link) {
             return dialling.abort();
@@ -212,7 +213,7 @@ impl Peers {
         }
     }
 
-    /// Opens a channel's port at these addresses, in place of earlier ones.
+    /// Opens a channel's port at these addresses, replacing any earlier ones.
     pub(crate) fn listen(&mut self, channel: Channel, addresses: Addresses) {
         let before = match self.ports.remove(&channel) {
             Some(port) if port.current.as_ref().is_some_and(|(_, known)| *known == addresses) => {
@@ -236,7 +237,7 @@ impl Peers {
         self.ports.insert(channel, Port { current, task });
     }
 
-    /// Closes a channel's port. Links that were accepted there stay.
+    /// Closes a channel's port. Links that it has accepted stay open.
     pub(crate) fn unlisten(&mut self, channel: Channel) {
         if let Some(port) = self.ports.get_mut(&channel) {
             port.current = None;
@@ -258,13 +259,13 @@ impl Peers {
         Some(Input::Received { link, bytes: self.datagrams.pop_front()?, wall })
     }
 
-    /// What the port for datagrams has counted.
+    /// The counters of the datagram port.
     pub(crate) fn udp_figures(&self) -> datagrams::Figures {
         self.udp.as_ref().map(|udp| udp.figures()).unwrap_or_default()
     }
 
-    /// Turns an event of the links into an input for the member; `None` if the member no longer
-    /// wants to hear of it. After that [`Peers::next_datagram`] may have more inputs.
+    /// Converts a link event into an input for the member; `None` if the event is obsolete.
+    /// Afterwards [`Peers::next_datagram`] may have more inputs.
     pub(crate) fn admit(&mut self, fact: Fact, wall: WallTime) -> Option<Input> {
         match fact {
             Fact::Up { link, listening } => self.up(link, listening),

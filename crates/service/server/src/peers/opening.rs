@@ -1,9 +1,9 @@
-//! What happens on a new connection before its link starts: TLS, and then a login.
+//! The setup of a new connection before its link starts: TLS, then authentication.
 //!
-//! The settings say what this server speaks when it connects, and what it accepts. An ensemble that
-//! changes from plain text to TLS accepts both meanwhile; the first bytes tell them apart. A side
-//! that is silent for too long is taken for plain text, as in ZooKeeper, and is left to the time-outs
-//! of the member.
+//! The settings determine whether this server uses TLS on outgoing connections, and what it
+//! accepts. An ensemble that is migrating from plaintext to TLS accepts both, and distinguishes
+//! them by their first bytes. As in ZooKeeper, a peer that stays silent for too long is treated as
+//! plaintext, and is left to the member's timeouts.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -18,18 +18,18 @@ use tokio::time::timeout;
 /// How connections between members are encrypted.
 #[derive(Debug)]
 pub(crate) struct PeerTls {
-    /// For connections that this server makes; `None` if they are plain.
+    /// The TLS configuration for outgoing connections; `None` if they are plaintext.
     pub(crate) client: Option<tls::Client>,
-    /// For those that it accepts.
+    /// The TLS configuration for accepted connections.
     pub(crate) server: tls::Server,
-    /// Whether it also accepts plain ones.
+    /// Whether plaintext connections are also accepted.
     pub(crate) accepts_plain: bool,
-    /// How long it waits for the first bytes, if it accepts both.
+    /// How long to wait for the first bytes, if both are accepted.
     pub(crate) detection_timeout: Duration,
 }
 
-/// A connection whose link has not started yet. What a login reads too much of goes into `unread`,
-/// and the link begins with it.
+/// A connection whose link has not started yet. Bytes read past the end of authentication go into
+/// `unread`, and become the link's first input.
 #[derive(Debug)]
 pub(super) struct Fresh {
     pub(super) stream: Transport,
@@ -43,8 +43,8 @@ pub(super) enum Transport {
     Tls(Box<tls::Stream<TcpStream>>),
 }
 
-/// Opens a connection that this server has made. `host` is the name or address of the other side, as
-/// the configuration has it.
+/// Sets up an outgoing connection. `host` is the peer's name or address, as written in the
+/// configuration.
 pub(super) async fn dialled(
     tls: Option<&Arc<PeerTls>>,
     stream: TcpStream,
@@ -60,7 +60,7 @@ pub(super) async fn dialled(
     Ok(Fresh { stream, unread: Vec::new() })
 }
 
-/// Opens a connection that this server has accepted.
+/// Sets up an accepted connection.
 pub(super) async fn accepted(
     tls: Option<&Arc<PeerTls>>,
     stream: TcpStream,

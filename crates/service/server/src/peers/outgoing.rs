@@ -1,7 +1,7 @@
-//! The queue of bytes that wait to be written to one link.
+//! The send queue of one link.
 //!
-//! Invariant: bytes are written in the order in which they were given. Only the link's task takes
-//! from the queue, so the member's driver may write to the socket itself if it finds the queue
+//! Invariant: bytes are written in the order in which they were queued. Only the link's task takes
+//! from the queue, so the member's driver may write to the socket directly if it finds the queue
 //! empty.
 
 use super::source::Source;
@@ -11,24 +11,25 @@ use std::fmt;
 use std::io::{self, IoSlice};
 use std::time::{Duration, Instant};
 
-/// The queue of one link, with a limit for a side that reads too slowly.
+/// The send queue of one link, with a size limit for slow peers.
 #[derive(Debug, Default)]
 pub(super) struct Outgoing {
     pieces: VecDeque<Piece>,
     /// Bytes in `pieces`.
     size: usize,
-    /// Whether a large batch or a source was added since the queue was last empty. More may wait
-    /// then.
+    /// Whether a large batch or a source was added since the queue was last empty. If so, a higher
+    /// size limit applies.
     has_bulk: bool,
-    /// How long the frames before each mark that was reached have waited.
+    /// For each mark that was reached, how long the frames before it waited.
     waits: Vec<Duration>,
 }
 
 enum Piece {
     Bytes(Bytes),
-    /// `None` while the task has it make a piece.
+    /// `None` while the task is using the source to produce a chunk.
     Source(Option<Box<dyn Source>>),
-    /// Notes how long everything before it has waited since then. It is never first.
+    /// Measures the time from this instant until everything before the mark is written. A mark is
+    /// never first in the queue.
     Mark(Instant),
 }
 
@@ -47,7 +48,7 @@ pub(super) enum Next {
     Nothing,
     /// These bytes. They stay in the queue until they are [`Outgoing::taken`].
     Bytes(Vec<Bytes>),
-    /// What this source makes. The task gives it back with [`Outgoing::produced`].
+    /// The output of this source. The task returns the source with [`Outgoing::produced`].
     Source(Box<dyn Source>),
 }
 
@@ -56,15 +57,15 @@ impl Outgoing {
         self.pieces.is_empty()
     }
 
-    /// How many frames wait.
+    /// The number of queued frames.
     pub(super) fn len(&self) -> usize {
         self.pieces.len()
     }
 
-    /// Adds frames at the end.
+    /// Appends frames.
     ///
     /// # Errors
-    /// If too many bytes wait; returns how many.
+    /// If the queue exceeds its limit. The error is its size in bytes.
     pub(super) fn push(&mut self, frames: impl Iterator<Item = Bytes>) -> Result<(), usize> {
         let before = self.size;
         for frame in frames {
@@ -76,14 +77,14 @@ impl Outgoing {
         if self.size > max { Err(self.size) } else { Ok(()) }
     }
 
-    /// Measures how long it takes until everything that waits now is written.
+    /// Measures how long it takes to write everything that is queued now.
     pub(super) fn mark(&mut self, now: Instant) {
         if !self.pieces.is_empty() {
             self.pieces.push_back(Piece::Mark(now));
         }
     }
 
-    /// Takes what was measured since the last call.
+    /// Takes the wait times measured since the last call.
     pub(super) fn take_waits(&mut self) -> Vec<Duration> {
         std::mem::take(&mut self.waits)
     }
@@ -123,7 +124,7 @@ impl Outgoing {
         Next::Bytes(bytes.take(SLICES_MAX).collect())
     }
 
-    /// Removes this many bytes from the front: they were written.
+    /// Removes `size` written bytes from the front.
     pub(super) fn taken(&mut self, mut size: usize) {
         self.size = self.size.saturating_sub(size);
         while size > 0 {
@@ -139,8 +140,8 @@ impl Outgoing {
         self.note_empty();
     }
 
-    /// Takes the source back with the piece that it has made; without a piece the source is at its
-    /// end.
+    /// Puts the source back, with the chunk that it produced. No chunk means that the source is
+    /// exhausted.
     pub(super) fn produced(&mut self, source: Box<dyn Source>, chunk: Option<Bytes>) {
         // If the link has failed meanwhile, the queue is empty.
         let Some(Piece::Source(place)) = self.pieces.front_mut() else { return };
@@ -168,7 +169,7 @@ impl Outgoing {
     }
 }
 
-/// Writes the frames until all are written or the socket takes no more. Returns how many bytes were
+/// Writes the frames until all are written or the socket would block. Returns the number of bytes
 /// written.
 pub(super) fn write_some(
     frames: &[Bytes],
@@ -199,15 +200,17 @@ pub(super) fn write_some(
     Ok(total)
 }
 
-/// The most frames of one write.
+/// The maximum number of frames per write.
 const SLICES_MAX: usize = 64;
-/// Bytes that may wait for another member: what a fast network takes in half a second. A member
-/// that is further behind is better served by a new synchronization, so its link is closed.
+/// The maximum number of bytes queued for another member: what a fast network carries in half a
+/// second. A member that lags further is better served by a new synchronization, so its link is
+/// closed.
 const SIZE_MAX: usize = 64 << 20;
-/// A batch of this many bytes is a synchronization, which takes its time.
+/// A batch of at least this many bytes is treated as a synchronization, which takes longer to
+/// drain.
 const BULK_SIZE_MIN: usize = 4 << 20;
-/// Bytes that may wait together with a synchronization. What is proposed while a snapshot is sent
-/// has to wait behind it, and to close the link would mean to begin again.
+/// The queue limit in bytes during a synchronization. Proposals made while a snapshot is being sent
+/// have to queue after it, and closing the link would restart the transfer.
 const BEHIND_BULK_SIZE_MAX: usize = 1 << 30;
 
 #[cfg(test)]
@@ -235,7 +238,7 @@ mod tests {
         texts.iter().map(|text| Bytes::from_static(text.as_bytes())).collect()
     }
 
-    /// Takes everything, so many bytes at a time.
+    /// Drains the queue, `step` bytes at a time.
     fn take_all(outgoing: &mut Outgoing, step: usize) -> String {
         let mut all = Vec::new();
         loop {
@@ -270,7 +273,7 @@ mod tests {
     #[test]
     fn a_mark_is_reached_when_all_before_it_is_written_and_writes_nothing() {
         let mut outgoing = Outgoing::default();
-        outgoing.mark(Instant::now()); // nothing waits
+        outgoing.mark(Instant::now()); // the queue is empty
         assert!(outgoing.is_empty());
         outgoing.push(frames(&["ab"]).into_iter()).unwrap();
         outgoing.mark(Instant::now());

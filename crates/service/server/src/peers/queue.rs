@@ -1,33 +1,34 @@
-//! How many frames wait for another member, and how long: ZooKeeper's `learner_handler_qp_size` and
-//! `learner_handler_qp_time_ms`.
+//! The length and wait time of the send queue for another member: ZooKeeper's
+//! `learner_handler_qp_size` and `learner_handler_qp_time_ms`.
 //!
-//! Each frame counts with the number of those that wait before it. Frames that the socket takes at
-//! once count with 0, so a member that keeps up costs an addition for all that is sent to it
-//! together. ZooKeeper looks at the queue when a packet leaves it; over time both see the same
-//! lengths. Times are measured as there, for the first frame and then one in a thousand.
+//! Each frame records the number of frames queued before it. Frames that the socket accepts
+//! immediately record 0, so for a member that keeps up, each batch costs only one addition.
+//! ZooKeeper samples the queue when a packet leaves it; over time both methods see the same
+//! lengths. As in ZooKeeper, wait times are measured for the first frame and then for one in a
+//! thousand.
 
 use metrics::Summary;
 use std::time::Duration;
 
-/// The figures of one link.
+/// The queue statistics of one link.
 #[derive(Debug, Default)]
 pub(super) struct Queue {
-    /// How many frames were sent since the other side is a learner.
+    /// The number of frames sent since the peer became a learner.
     sent: u64,
     since: Queued,
 }
 
-/// The figures of a time.
+/// The queue statistics of one period.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Queued {
-    /// How many frames waited before each that was sent.
+    /// For each frame sent, the number of frames queued before it.
     pub(crate) sizes: Summary,
-    /// How long those that were measured have waited.
+    /// The wait times of the sampled frames.
     pub(crate) waits: Vec<Duration>,
 }
 
 impl Queue {
-    /// The socket has taken so many frames at once.
+    /// Records that the socket accepted `count` frames immediately.
     pub(super) fn passed(&mut self, count: usize) {
         self.since.sizes.record_many(0, count as u64);
         if self.is_measured(count) {
@@ -35,15 +36,15 @@ impl Queue {
         }
     }
 
-    /// Of `count` frames the last `rest` join a queue of this length. Returns whether to measure how
-    /// long they wait.
+    /// Records that the last `rest` of `count` frames join a queue of `length` frames. Returns
+    /// whether to measure their wait time.
     pub(super) fn waits(&mut self, count: usize, rest: usize, length: usize) -> bool {
         self.since.sizes.record_many(0, (count - rest) as u64);
         (length..length + rest).for_each(|before| self.since.sizes.record(before as u64));
         self.is_measured(count)
     }
 
-    /// Takes the figures since the last call, with the times that were measured meanwhile.
+    /// Takes the statistics since the last call, adding the wait times measured in that period.
     pub(super) fn take(&mut self, waits: Vec<Duration>) -> Queued {
         let mut since = std::mem::take(&mut self.since);
         since.waits.extend(waits);
@@ -57,7 +58,7 @@ impl Queue {
     }
 }
 
-/// One frame in so many is measured.
+/// The sampling interval for wait times, in frames.
 const MEASURED_EVERY: u64 = 1000;
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
-//! The socket of a link, plain or behind the cipher of TLS.
+//! The socket of a link, plaintext or TLS.
 //!
-//! The driver and the link's task both write, so the cipher stands behind a lock. A plain link has
-//! none: its bytes go from the frames to the socket.
+//! Both the driver and the link's task write, so a lock protects the TLS session. A plaintext link
+//! needs no lock: its bytes go straight from the frames to the socket.
 
 use super::opening::{Fresh, Transport};
 use crate::sync::lock;
@@ -11,7 +11,7 @@ use tls::{Now, Session};
 use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 
-/// What both the driver and the task of a link have of its socket.
+/// The part of a link's socket that the driver and the task share.
 #[derive(Debug)]
 pub(super) struct Socket {
     writer: OwnedWriteHalf,
@@ -23,13 +23,13 @@ pub(super) struct Socket {
 pub(super) struct Opened {
     pub(super) socket: Socket,
     pub(super) reader: OwnedReadHalf,
-    /// What has come already.
+    /// Bytes that were already received.
     pub(super) unread: Vec<u8>,
 }
 
 impl Opened {
     /// # Errors
-    /// If the other side has sent nonsense behind its handshake.
+    /// If the peer sent invalid data after its handshake.
     pub(super) fn new(fresh: Fresh) -> io::Result<Opened> {
         let Fresh { stream, mut unread } = fresh;
         let (stream, session) = match stream {
@@ -64,7 +64,7 @@ impl Socket {
         self.session.is_some()
     }
 
-    /// Writes without waiting. With TLS, what was taken may still need a [`Socket::flush`].
+    /// Writes without blocking. With TLS, the accepted bytes may still need a [`Socket::flush`].
     pub(super) fn write(&self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
         match &self.session {
             None => self.stream().try_write_vectored(slices),
@@ -77,13 +77,14 @@ impl Socket {
         self.session.as_ref().is_some_and(|session| lock(session).wants_flush())
     }
 
-    /// Writes encrypted bytes without waiting.
+    /// Writes encrypted bytes without blocking.
     pub(super) fn flush(&self) -> io::Result<()> {
         let Some(session) = &self.session else { return Ok(()) };
         lock(session).flush(&mut Now(self.stream()))
     }
 
-    /// Appends what was read from the socket to `plain`. Returns whether the other side has ended.
+    /// Decrypts bytes read from the socket, and appends them to `plain`. Returns whether the peer
+    /// has ended the stream.
     pub(super) fn decrypt(&self, bytes: &[u8], plain: &mut Vec<u8>) -> io::Result<bool> {
         match &self.session {
             None => {
@@ -94,7 +95,7 @@ impl Socket {
         }
     }
 
-    /// Says that nothing more will be sent. Then [`Socket::flush`] is due.
+    /// Signals that nothing more will be sent. Call [`Socket::flush`] afterwards.
     pub(super) fn end(&self) {
         if let Some(session) = &self.session {
             lock(session).close();

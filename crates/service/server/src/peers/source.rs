@@ -1,17 +1,17 @@
-//! Data that is too large to be queued, and is made while the socket takes it.
+//! Data that is too large to queue, and is produced as fast as the socket accepts it.
 
 use bytes::Bytes;
 
-/// Makes a stream, piece by piece. The link's task asks for a piece when everything before it is
-/// written, so only one is in memory. An implementation holds no lock between two pieces.
+/// Produces a stream in chunks. The link's task requests a chunk once everything before it is
+/// written, so only one is in memory. An implementation holds no lock between chunks.
 pub(crate) trait Source: Send {
-    /// The next piece, of about `size_max` bytes at the most; `None` at the end.
+    /// The next chunk, of at most roughly `size_max` bytes; `None` at the end.
     ///
     /// # Errors
-    /// If the stream cannot go on. The link is then closed with this reason.
+    /// If the stream cannot continue. The link is then closed with this reason.
     fn next_chunk(&mut self, size_max: usize) -> Result<Option<Bytes>, String>;
 
-    /// Whether to pause after each piece for as long as it took to make. A stream that is not
-    /// urgent does so, because clients of both members wait while a piece is made or taken in.
+    /// Whether to pause after each chunk for as long as it took to produce. A stream that is not
+    /// urgent pauses, because clients of both members wait while a chunk is produced or consumed.
     fn rests(&self) -> bool;
 }

@@ -1,9 +1,11 @@
-//! The task of one link: it reads what arrives, writes what the socket did not take at once, and
-//! closes the link.
+//! The task of one link: it reads incoming bytes, writes the bytes that the socket did not accept
+//! immediately, and closes the link.
 //!
-//! It reads into a buffer of its thread, and hands on a copy of just the bytes that came. If the
-//! member keeps a slice of them, no larger buffer stays in memory. Guarantee: the member hears of
-//! the link's end once, after everything that arrived before it, whatever the cause.
+//! It reads into a thread-local buffer, and passes on a copy of only the received bytes. If the
+//! member keeps a slice of them, no larger buffer stays in memory.
+//!
+//! Guarantee: whatever the cause, the member is notified of the link's end exactly once, after
+//! everything that arrived before it.
 
 use super::home::{Fact, Home, Place};
 use super::link::{Link, Look};
@@ -40,13 +42,13 @@ pub(super) struct Made {
     pub(super) channel: Channel,
     /// The connection, registered with the runtime in which the task will run.
     pub(super) opened: Opened,
-    /// The names of the other side, if this server has yet to log in there, behind the first frame.
+    /// The peer's host names, if this server still has to authenticate to it after the first frame.
     pub(super) logs_in: Option<Vec<String>>,
-    /// Its seat, if it was accepted; `None` if this server has dialled.
+    /// The connection's slot if it was accepted; `None` if this server dialled.
     pub(super) seat: Option<Seat>,
 }
 
-/// The place of one accepted connection among [`SEATS`], given back when this is dropped.
+/// One of the [`SEATS`] slots for accepted connections. It is released on drop.
 #[derive(Debug)]
 pub(super) struct Seat {
     home: Arc<Home>,
@@ -54,7 +56,7 @@ pub(super) struct Seat {
 }
 
 impl Seat {
-    /// Takes a seat; `None` if all are taken.
+    /// Takes a slot; `None` if all are in use.
     pub(super) fn take(home: &Arc<Home>, listening: u64) -> Option<Seat> {
         let taken = home.seats.fetch_add(1, Ordering::Relaxed);
         let seat = Seat { home: Arc::clone(home), listening };
@@ -74,17 +76,17 @@ struct Task {
     link: Arc<Link>,
     reader: OwnedReadHalf,
     _seat: Option<Seat>,
-    /// The pause after a piece of a source, in which nothing is written.
+    /// The pause after a chunk of a source, during which nothing is written.
     rest: Option<Pin<Box<Sleep>>>,
-    /// Whether the other side has ended its TLS. The socket may stay open.
+    /// Whether the peer has closed its TLS session. The socket may stay open.
     is_at_end: bool,
-    /// Whether the member needs no report of the link's end any more.
+    /// Whether the member no longer needs to be notified of the link's end.
     has_ended: bool,
 }
 
 /// How a link ended.
 enum End {
-    /// The member has closed it.
+    /// The member closed it.
     Closed,
     Down(String),
 }
@@ -132,8 +134,8 @@ impl Task {
         }
     }
 
-    /// Logs in behind the first frame, by which the member says who it is. Everything else waits,
-    /// also the end of the link: the other side may answer only those who have logged in.
+    /// Authenticates after the first frame, which carries the member's id. Everything else waits,
+    /// including closing the link, because the peer may respond only to authenticated members.
     async fn log_in(&mut self, hosts: &[String]) -> io::Result<()> {
         let home = Arc::clone(&self.home);
         let Some(logins) = &home.settings.logins else { return Ok(()) };
@@ -145,7 +147,7 @@ impl Task {
         };
         let result = timeout(home.settings.connect_timeout, login).await;
         if let Err(error) = result.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
-            // The member may have closed the link already, and then hears nothing of it.
+            // Log it here: if the member has already closed the link, it is not notified.
             let remote = self.link.socket().stream().peer_addr().map(canonical)?;
             home.login_failed(remote, &error);
             return Err(error);
@@ -234,7 +236,7 @@ impl Task {
         Poll::Ready(true)
     }
 
-    /// Has the source make its next piece, and begins a pause if the source wants one.
+    /// Has the source produce its next chunk, and starts a pause if the source wants one.
     fn ask(&mut self, mut source: Box<dyn Source>) {
         let began = Instant::now();
         match source.next_chunk(CHUNK_SIZE_MAX) {
@@ -247,7 +249,7 @@ impl Task {
         }
     }
 
-    /// Reads once. No bytes mean that the other side sends no more.
+    /// Reads once. An empty result means end of stream.
     fn read(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<Bytes>> {
         SCRATCH.with_borrow_mut(|scratch| {
             let size = if self.link.is_paced() { PACED_SIZE } else { SCRATCH_SIZE };
@@ -260,15 +262,15 @@ impl Task {
         })
     }
 
-    /// Decrypts what was read. Messages of TLS itself have no bytes for the member, and one of them
-    /// ends the stream.
+    /// Decrypts the bytes that were read. TLS control messages yield no bytes for the member, and
+    /// one of them ends the stream.
     fn decrypt(&mut self, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<Bytes>> {
         if bytes.is_empty() || self.is_at_end {
             return Poll::Ready(Ok(Bytes::new()));
         }
         let mut plain = Vec::with_capacity(bytes.len());
         let result = self.link.socket().decrypt(bytes, &mut plain);
-        let _ = self.link.socket().flush(); // an answer of TLS itself; the task tries again
+        let _ = self.link.socket().flush(); // a TLS control reply; the task retries
         self.is_at_end = result?;
         if plain.is_empty() && !self.is_at_end {
             cx.waker().wake_by_ref();
@@ -277,9 +279,8 @@ impl Task {
         Poll::Ready(Ok(plain.into()))
     }
 
-    /// Sends what waits, ends the stream, and waits until the other side has read it all. To close
-    /// the socket at once would throw away bytes that are on their way, if something has arrived
-    /// that was not read.
+    /// Sends the queued output, ends the stream, and waits until the peer has read everything.
+    /// Closing the socket immediately would discard bytes in flight if there is unread input.
     async fn close(&mut self) {
         let all = async {
             poll_fn(|cx| self.poll_flush(cx)).await;
@@ -320,7 +321,7 @@ impl Task {
     }
 }
 
-/// The link before the member's own frames.
+/// The link during authentication, before it carries the member's frames.
 impl Line for Task {
     async fn read(&mut self, inbound: &mut Vec<u8>) -> io::Result<bool> {
         let bytes = poll_fn(|cx| Task::read(self, cx)).await?;
@@ -354,16 +355,18 @@ impl Drop for Task {
     }
 }
 
-/// Bytes of one read: a burst of proposals, or as much of a snapshot as a socket's buffer holds.
+/// Bytes per read: a burst of proposals, or as much of a snapshot as a socket buffer holds.
 const SCRATCH_SIZE: usize = 128 << 10;
-/// The same on a paced link. A token may wait while the member builds that much of a tree.
+/// Bytes per read on a paced link. A token may have to wait while the member loads that much of a
+/// tree.
 const PACED_SIZE: usize = 16 << 10;
-/// Bytes of a source's piece. While it is made, the tree is locked for reading.
+/// The maximum size of a source's chunk in bytes. The tree is read-locked while a chunk is
+/// produced.
 pub(super) const CHUNK_SIZE_MAX: usize = 96 << 10;
-/// Reads or writes before other tasks and the member get their turn.
+/// The number of reads or writes after which the task yields to other tasks and the member.
 const TURNS_MAX: usize = 4;
-/// Time that a closed link has to send what waits.
+/// The time that a closed link gets to send its queued output.
 const CLOSE_MAX: Duration = Duration::from_secs(2);
-/// Accepted connections that may be open at a time. Members need one or two each; the rest is for
-/// members that lost theirs before this server has noticed.
+/// The maximum number of open accepted connections. Each member needs one or two. The rest allows
+/// for members that reconnect before this server has detected the loss of their old connections.
 const SEATS: usize = 1024;

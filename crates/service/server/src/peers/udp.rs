@@ -1,8 +1,9 @@
-//! The port for datagrams between members, with its links.
+//! The datagram port between members, and its links.
 //!
-//! The driver owns the sockets, and both sends and reads. A task only tells it that there is something
-//! to read. So no lock is needed, and what a busy member has not taken waits in the system's buffer,
-//! which has a bound. Crate `datagrams` seals what leaves, and drops what strangers send.
+//! The driver owns the sockets, and both sends and reads. A task only notifies it when they are
+//! readable. So no lock is needed, and datagrams that a busy member has not read wait in the
+//! kernel's bounded buffer. The `datagrams` crate encrypts outgoing datagrams, and drops those from
+//! unknown senders.
 
 use super::dial::resolve;
 use super::home::Fact;
@@ -28,20 +29,20 @@ use tokio::task::{JoinSet, spawn_blocking};
 #[derive(Debug)]
 pub(crate) struct Udp {
     pub(super) channel: Channel,
-    /// The link by which all datagrams come.
+    /// The link on which all datagrams are received.
     pub(super) inlet: LinkId,
     port: Port,
-    /// The address at which all members hear, if there is one.
+    /// The group address on which all members receive, if there is one.
     group: Option<SocketAddr>,
     outlets: BTreeMap<LinkId, Outlet>,
-    /// Tells the task that the driver has read, so that it may call again.
+    /// Signals to the task that the driver has read, so that the task may notify it again.
     was_read: Arc<Notify>,
-    /// Empty between two reads; its memory is used again.
+    /// Empty between reads. Kept to reuse its allocation.
     events: Vec<Event>,
     troubles: Quiet,
-    /// When the port may report again what it has reported before.
+    /// When the port may repeat errors that it has already reported.
     next_reminder: Instant,
-    /// How many datagrams of strangers the log has told of.
+    /// The number of datagrams from unknown senders that have been logged.
     strangers: u64,
 }
 
@@ -49,7 +50,7 @@ pub(crate) struct Udp {
 #[derive(Debug)]
 struct Outlet {
     to: SocketAddr,
-    /// What the member has sent since the last flush.
+    /// The frames that the member has sent since the last flush.
     frames: Vec<Bytes>,
 }
 
@@ -60,7 +61,7 @@ impl Udp {
         self.set_addresses();
     }
 
-    /// Closes a link, if it is one of this port.
+    /// Closes a link, if it belongs to this port.
     pub(super) fn close(&mut self, link: LinkId) {
         if self.outlets.contains_key(&link) {
             self.flush();
@@ -69,21 +70,22 @@ impl Udp {
         }
     }
 
-    /// Only the engine knows which member a link leads to, so the port knows each by its link's number.
+    /// Only the engine knows which member a link leads to, so the port identifies each member by
+    /// its link id.
     fn set_addresses(&mut self) {
         let single = self.outlets.iter().filter(|(_, outlet)| Some(outlet.to) != self.group);
         self.port.set_members(&single.map(|(link, outlet)| (NodeId(link.0), outlet.to)).collect());
     }
 
-    /// Collects a datagram; [`Udp::flush`] sends it.
+    /// Buffers a datagram; [`Udp::flush`] sends it.
     pub(super) fn send(&mut self, link: LinkId, frame: Bytes) {
         if let Some(outlet) = self.outlets.get_mut(&link) {
             outlet.frames.push(frame);
         }
     }
 
-    /// Sends link by link, so that many datagrams leave by one system call. The group is first, or a
-    /// token would overtake the packets before it.
+    /// Sends link by link, so that one system call sends many datagrams. The group goes first,
+    /// because otherwise a token would overtake the packets before it.
     pub(super) fn flush(&mut self) {
         let Udp { port, group, outlets, .. } = self;
         for outlet in outlets.values_mut().filter(|outlet| Some(outlet.to) == *group) {
@@ -96,11 +98,13 @@ impl Udp {
         port.flush();
     }
 
-    /// Takes what has come, up to the port's bound. The task calls again if there is more.
+    /// Reads pending datagrams, up to the port's limit. The task notifies the driver again if there
+    /// are more.
     pub(super) fn read(&mut self, mut take: impl FnMut(Bytes)) {
         let now = Instant::now();
         if now >= self.next_reminder {
-            // The port would wait until it hears the member, which it knows by no link's number.
+            // The port would otherwise stay quiet until it receives from that member, whose id it
+            // cannot match to a link id.
             self.port.forget_troubles();
             self.next_reminder = now + REMIND_EVERY;
         }
@@ -112,7 +116,7 @@ impl Udp {
         for event in self.events.drain(..) {
             match event {
                 Event::Received { message, .. } => take(message),
-                Event::Closed(_) => {} // its connections tell that, too
+                Event::Closed(_) => {} // the TCP connections report that too
                 Event::Unreachable(link, error) => {
                     let outlet = link.and_then(|link| self.outlets.get(&LinkId(link.0)));
                     if let Some(remote) = outlet.map(|outlet| outlet.to).or(self.group)
@@ -135,15 +139,16 @@ impl Udp {
     }
 }
 
-/// Finds the address of a link: the first one, since datagrams cannot show which of several works.
+/// Resolves the address of a link. The first address is used, because datagrams cannot show which
+/// of several works.
 pub(super) async fn address(addresses: &Addresses) -> Result<SocketAddr, String> {
     Ok(resolve(addresses.first().ok_or("no address is known")?).await?[0])
 }
 
-/// Opens the port and gives it to the driver. Then it tells the driver whenever something has come.
+/// Opens the port, hands it to the driver, and then notifies the driver whenever it is readable.
 ///
 /// # Errors
-/// Why the port cannot be opened.
+/// The reason why the port cannot be opened.
 pub(super) async fn listen(listening: &Listening) -> Result<(), String> {
     let Listening { ref home, ref place, channel, number: listening, ref addresses } = *listening;
     let options = home.settings.udp.as_ref().ok_or(Channel::NO_DATAGRAMS)?;
@@ -167,7 +172,7 @@ pub(super) async fn listen(listening: &Listening) -> Result<(), String> {
         strangers: 0,
     };
     home.tell(&place.worker, Fact::UdpOpened { udp: Box::new(udp), listening });
-    let mut beside = JoinSet::new(); // it ends with this task
+    let mut beside = JoinSet::new(); // aborted when this task ends
     if is_encrypted {
         beside.spawn(follow(options.keys.clone()));
     }
@@ -176,13 +181,13 @@ pub(super) async fn listen(listening: &Listening) -> Result<(), String> {
         home.tell(&place.worker, Fact::UdpReadable);
         was_read.notified().await;
     }
-    Ok(()) // the server stops
+    Ok(()) // the server is stopping
 }
 
 fn open(options: &Options, bind: SocketAddr) -> io::Result<(Port, AsyncFd<OwnedFd>)> {
     let at = |bind| Port::open(Options { bind, ..options.clone() });
     let port = if bind.ip().is_unspecified() {
-        // Both families, as for connections, unless the system has no IPv6.
+        // Dual-stack, as for TCP connections, unless the system has no IPv6.
         at((Ipv6Addr::UNSPECIFIED, bind.port()).into()).or_else(|_| at(bind))?
     } else {
         at(bind)?
@@ -192,7 +197,7 @@ fn open(options: &Options, bind: SocketAddr) -> io::Result<(Port, AsyncFd<OwnedF
     Ok((port, watched))
 }
 
-/// Reads the file of the keys again and again, so that operators replace keys without a restart.
+/// Reloads the key file periodically, so that operators can rotate keys without a restart.
 async fn follow(keys: Keyring) {
     let mut has_failed = false;
     loop {
@@ -210,7 +215,7 @@ async fn follow(keys: Keyring) {
     }
 }
 
-/// How often the file of the keys is read.
+/// How often the key file is reloaded.
 const KEYS_EVERY: Duration = Duration::from_secs(1);
 /// How often the log repeats that datagrams cannot be sent to a member.
 const REMIND_EVERY: Duration = Duration::from_secs(60);

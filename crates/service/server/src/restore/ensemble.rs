@@ -1,8 +1,8 @@
-//! Brings a snapshot into a running ensemble: the differences go through it as ordinary writes.
+//! Restores a snapshot into a running ensemble by submitting the differences as ordinary writes.
 //!
-//! So all members apply the same changes in the same order, whatever engine or server they run, and
-//! a crash leaves them equal at any moment. What was not done then is found by the next comparison:
-//! this server's own when another member leads, or that of the operator's next try.
+//! All members therefore apply the same changes in the same order, whichever engine or server they
+//! run, and a crash at any moment leaves them consistent. The next comparison finds the remaining
+//! work: either this server compares again once there is a new leader, or the operator retries.
 
 use super::request::{encode, refusal};
 use super::session::{Lost, Operator, Session};
@@ -18,7 +18,7 @@ use tree::Tree;
 use tree::reconcile::{Next, Plan, Step, batch_len};
 use wire::{ErrorCode, OpCode};
 
-/// Makes the ensemble's tree like `wanted`. Returns how many requests that took.
+/// Makes the ensemble's tree match `wanted`. Returns the number of requests that this took.
 ///
 /// # Errors
 /// [`RestoreError::Incomplete`], with the reason.
@@ -30,7 +30,7 @@ pub(super) fn restore(
     let (mut requests, mut reason, mut name) = (0, String::new(), None);
     for _ in 0..ROUNDS_MAX {
         let session = Session::open(service, operator)?;
-        // No other restore has this session's id.
+        // The session id identifies this restore uniquely.
         let name = name.get_or_insert_with(|| Bytes::from(session.id().to_string()));
         let mut writer = Writer::new(service, session, wanted);
         let outcome = turn::wait(service, &mut writer.session, name).and_then(|()| writer.round());
@@ -58,7 +58,8 @@ pub(super) fn restore(
                 reason = format!("{} nodes were refused, first {first}", troubles.len())
             }
         }
-        // What others have changed meanwhile may be well at the next comparison.
+        // Conflicts with concurrent changes by other clients may be resolved by the next
+        // comparison.
         if !troubles.iter().any(Trouble::may_pass) {
             break;
         }
@@ -66,21 +67,21 @@ pub(super) fn restore(
     Err(RestoreError::Incomplete(reason))
 }
 
-/// Carries out one plan.
+/// Executes one plan.
 struct Writer<'a> {
     service: &'a Service,
     session: Session,
     plan: Plan<'a>,
-    /// Requests without an answer yet, oldest first.
+    /// Requests in flight, oldest first.
     under_way: VecDeque<(OpCode, Vec<Step>)>,
-    /// What was refused, and why, until it is tried again.
+    /// Rejected steps and their error codes, until they are retried.
     refused: Vec<(Vec<Step>, i32)>,
     troubles: Vec<Trouble>,
-    /// How many requests were sent.
+    /// The number of requests sent.
     requests: u64,
 }
 
-/// A step that was refused by itself.
+/// A step that was rejected even when sent on its own.
 #[derive(Debug)]
 struct Trouble {
     path: String,
@@ -94,9 +95,9 @@ impl<'a> Writer<'a> {
         Writer { service, session, plan, under_way, refused, troubles, requests: 0 }
     }
 
-    /// Does everything once.
+    /// Runs one pass of comparing and writing.
     fn round(&mut self) -> Result<(), Lost> {
-        // Writes that were acknowledged before the restore are compared as well.
+        // Sync first, so that the comparison includes writes acknowledged before the restore.
         self.session.send(OpCode::Sync, &encoded_root())?;
         self.session.answer()?;
         let mut steps = Vec::new();
@@ -104,7 +105,7 @@ impl<'a> Writer<'a> {
             let next = self.plan.next(&self.service.hub.tree(), &mut steps);
             self.carry_out(&steps)?;
             steps.clear();
-            // To compare equal trees may take longer than the session may be silent.
+            // Comparing equal trees may take longer than the session timeout.
             self.session.stay()?;
             match next {
                 Next::Steps => {}
@@ -119,7 +120,8 @@ impl<'a> Writer<'a> {
     fn carry_out(&mut self, mut steps: &[Step]) -> Result<(), Lost> {
         while !steps.is_empty() {
             let began = Instant::now();
-            // A multi by itself, or as many changes of access lists, which are requests each.
+            // Send either one multi, or as many ACL changes as a multi has steps, each as its own
+            // request.
             while !steps.is_empty() && self.under_way.len() < BATCH_STEPS_MAX {
                 steps = self.send_some(steps)?;
                 if !matches!(self.under_way.back(), Some((OpCode::SetAcl, _))) {
@@ -127,13 +129,13 @@ impl<'a> Writer<'a> {
                 }
             }
             self.settle()?;
-            // Other clients have the ensemble for themselves half of the time.
+            // Leave the ensemble to other clients for half of the time.
             thread::sleep(began.elapsed().min(REST_MAX));
         }
         Ok(())
     }
 
-    /// Sends one request, and returns the steps that it leaves.
+    /// Sends one request, and returns the remaining steps.
     fn send_some<'s>(&mut self, steps: &'s [Step]) -> Result<&'s [Step], Lost> {
         let (batch, rest) = steps.split_at(batch_len(steps, BATCH_STEPS_MAX, BATCH_SIZE_MAX));
         let (op, body) = encode(batch);
@@ -151,8 +153,8 @@ impl<'a> Writer<'a> {
         Ok(())
     }
 
-    /// Waits for all answers, and tries again what was refused: compared anew, and in ever smaller
-    /// requests, so that one node does not keep back the others.
+    /// Waits for all responses, and retries the rejected steps. They are compared again and sent in
+    /// progressively smaller requests, so that one znode does not block the others.
     fn settle(&mut self) -> Result<(), Lost> {
         while !self.under_way.is_empty() {
             self.take_answer()?;
@@ -182,7 +184,7 @@ impl<'a> Writer<'a> {
 }
 
 impl Trouble {
-    /// Whether others may have caused it, so that a new comparison can help.
+    /// Whether concurrent changes may have caused the error, so that a new comparison can help.
     fn may_pass(&self) -> bool {
         matches!(
             ErrorCode::from_number(self.err),
@@ -191,7 +193,7 @@ impl Trouble {
                     | ErrorCode::NoNode
                     | ErrorCode::NotEmpty
                     | ErrorCode::BadVersion
-                    // Other nodes may have to shrink before this one can grow.
+                    // Other znodes may have to shrink before this one can grow.
                     | ErrorCode::QuotaExceeded
             )
         )
@@ -218,14 +220,14 @@ fn encoded_root() -> Vec<u8> {
     body
 }
 
-/// How many changes one request has at most. Other clients wait while a server applies it: for less
-/// than a millisecond.
+/// The maximum number of changes per request. Other clients wait while a server applies the
+/// request, for less than a millisecond.
 const BATCH_STEPS_MAX: usize = 256;
-/// How many bytes a request has at most, unless one node has more.
+/// The maximum size of a request in bytes, unless a single znode is larger.
 const BATCH_SIZE_MAX: usize = 128 << 10;
-/// The longest rest between two requests: a slow disk makes a restore long enough.
+/// The maximum pause between two requests: on a slow disk a restore takes long enough already.
 const REST_MAX: Duration = Duration::from_millis(20);
-/// How often the trees are compared before the restore is given up.
+/// The maximum number of comparisons before the restore is abandoned.
 const ROUNDS_MAX: u32 = 10;
-/// With so many refused nodes it is no use to go on.
+/// A pass is abandoned after this many rejected znodes.
 const TROUBLES_MAX: usize = 100;

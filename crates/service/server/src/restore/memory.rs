@@ -1,15 +1,15 @@
-//! Whether there is memory for the tree of a snapshot, beside the one that is served.
+//! Checks that there is enough memory for a snapshot's tree in addition to the live tree.
 
 use super::RestoreError;
 use crate::environment::kib;
 use std::path::Path;
 use storage::{Compression, Error, SnapshotItem, SnapshotReader, StdDisk};
 
-/// Reads a snapshot once, without keeping anything, and compares what it would take with what the
-/// machine has.
+/// Scans a snapshot without keeping its data, and compares the memory that it would need with the
+/// available memory.
 ///
 /// # Errors
-/// If that is too little, or the snapshot cannot be read.
+/// If there is not enough memory, or the snapshot cannot be read.
 pub(super) fn check(file: &Path, compression: Compression) -> Result<(), RestoreError> {
     let bad = |error: Error| {
         if let Error::Corrupt { offset, damage, .. } = error {
@@ -33,5 +33,5 @@ pub(super) fn check(file: &Path, compression: Compression) -> Result<(), Restore
     Err(RestoreError::Memory { needed: needed >> 10, available: available >> 10 })
 }
 
-/// What a node takes in memory besides its path and data, in bytes, at most.
+/// An upper bound for the memory of a znode, excluding its path and data, in bytes.
 const NODE_SIZE: usize = 160;

@@ -1,11 +1,11 @@
-//! Steps of a plan as requests of a client, and what the answers say.
+//! Encodes the steps of a plan as client requests, and interprets the responses.
 
 use jute::{Decode, Encode, Reader, Writer};
 use tree::reconcile::Step;
 use wire::{ErrorCode, MULTI_END, MultiHeader, OpCode, OwnerKind};
 
-/// One request for all steps. A single one needs no multi: then a node fits that just fitted into
-/// the request of the client that made it.
+/// Encodes all steps as one request. A single step is sent without a multi, so that a znode that
+/// barely fit into the request that created it still fits.
 pub(super) fn encode(steps: &[Step]) -> (OpCode, Vec<u8>) {
     let mut body = Vec::new();
     if let [step] = steps {
@@ -56,13 +56,13 @@ fn encode_one(step: &Step, out: &mut Vec<u8>) -> OpCode {
     }
 }
 
-/// Why a request was refused; `None` if it was done.
+/// The error code of a rejected request; `None` if it succeeded.
 pub(super) fn refusal(op: OpCode, (err, body): &(i32, Vec<u8>)) -> Option<i32> {
     if *err != 0 || op != OpCode::Multi {
         return Some(*err).filter(|err| *err != 0);
     }
-    // A refused multi has only errors: 0 before the one that matters, and one of their own behind
-    // it.
+    // A failed multi contains only errors: 0 for each operation before the one that failed, and a
+    // generic code for those after it.
     let mut reader = Reader::new(body);
     while let Ok(MultiHeader { op: -1, done: false, .. }) = MultiHeader::decode(&mut reader) {
         match reader.int() {

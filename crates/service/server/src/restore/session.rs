@@ -1,7 +1,7 @@
-//! A session of the server itself: it writes as any client does, without a socket.
+//! An internal session, through which the server writes like any client but without a socket.
 //!
-//! Its connection stands in the table with those of clients, so whoever leads the ensemble sees an
-//! ordinary client, and answers come the usual way. The session is the super user's.
+//! Its connection is in the table with those of clients, so the leader sees an ordinary client, and
+//! responses arrive in the usual way. The session has super user permissions.
 
 use super::RestoreError;
 use crate::service::{Service, Worker};
@@ -24,7 +24,7 @@ pub(super) struct Session {
     worker: Arc<Worker>,
     entry: Arc<Entry>,
     waker: Waker,
-    /// What the connection has answered and nobody has read: frames from `at` on.
+    /// Unread output of the connection: the frames from `at` onward.
     answers: Vec<u8>,
     at: usize,
     id: SessionId,
@@ -32,23 +32,23 @@ pub(super) struct Session {
     heard: Instant,
 }
 
-/// The session is over, or nobody answers it. What was sent last may have been done or not.
+/// The session has ended, or a response timed out. The outcome of the last request is unknown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Lost;
 
-/// Who has asked for the restore, for the audit log.
+/// The operator who requested the restore, for the audit log.
 #[derive(Clone, Debug)]
 pub(super) struct Operator {
     pub(super) address: IpAddr,
-    /// What he has proved.
+    /// The operator's authenticated identities.
     pub(super) ids: Vec<Id>,
 }
 
 impl Session {
-    /// Opens a session in the name of the operator, as soon as this server has a leader.
+    /// Opens a session on behalf of the operator, as soon as this server has a leader.
     ///
     /// # Errors
-    /// If it has none for [`PATIENCE`], or is being stopped.
+    /// If the server has no leader for [`PATIENCE`], or is stopping.
     pub(super) fn open(
         service: &Arc<Service>,
         operator: &Operator,
@@ -101,12 +101,12 @@ impl Session {
         if session.id == SessionId::NONE { Err(Lost) } else { Ok(session) }
     }
 
-    /// The id by which all members know it.
+    /// The session id.
     pub(super) fn id(&self) -> SessionId {
         self.id
     }
 
-    /// Sends a request. Its answer comes behind those of all earlier ones.
+    /// Sends a request. Responses arrive in request order.
     pub(super) fn send(&mut self, op: OpCode, body: &[u8]) -> Result<(), Lost> {
         self.xid += 1;
         let mut frame = Vec::with_capacity(REQUEST_HEADER_SIZE + body.len());
@@ -115,7 +115,7 @@ impl Session {
         self.give(&frame)
     }
 
-    /// Waits for the next answer: an error's number or 0, and the body.
+    /// Waits for the next response, and returns its error code (0 for success) and its body.
     pub(super) fn answer(&mut self) -> Result<(i32, Vec<u8>), Lost> {
         loop {
             let mut frame = self.frame()?;
@@ -126,8 +126,8 @@ impl Session {
         }
     }
 
-    /// Keeps the session from expiring. Whoever sends and awaits nothing for a while has to call
-    /// this meanwhile.
+    /// Keeps the session from expiring. The caller must call this regularly while it is neither
+    /// sending nor waiting for a response.
     pub(super) fn stay(&mut self) -> Result<(), Lost> {
         if self.heard.elapsed() < PING_EVERY {
             return Ok(());
@@ -137,14 +137,14 @@ impl Session {
         self.give(&ping)
     }
 
-    /// Ends the session, so that nobody has to wait until it expires.
+    /// Closes the session, so that other restores do not have to wait for it to expire.
     pub(super) fn close(mut self) {
         if self.send(OpCode::CloseSession, &[]).is_ok() {
-            let _ = self.answer(); // it expires in any case
+            let _ = self.answer(); // it expires anyway
         }
     }
 
-    /// Gives a frame to the connection, as its task would.
+    /// Feeds a frame to the connection, as a connection task would.
     fn give(&mut self, frame: &[u8]) -> Result<(), Lost> {
         let service = &self.service;
         let tree = service.hub.tree();
@@ -236,11 +236,11 @@ impl Wake for Unpark {
     }
 }
 
-/// How long a leader may be missing, or an answer: an election takes a few seconds.
+/// The timeout for a leader or a response. An election takes a few seconds.
 const PATIENCE: Duration = Duration::from_secs(60);
 const LOOK_EVERY: Duration = Duration::from_millis(100);
-/// What the session asks for. If this server dies, another one can restore after this time.
+/// The requested session timeout. If this server dies, another server can restore after this time.
 const TIMEOUT_MS: i32 = 6_000;
-/// Less than a third of the shortest time that the servers may grant instead, with usual settings.
+/// Less than a third of the shortest session timeout that servers with typical settings may grant.
 const PING_EVERY: Duration = Duration::from_secs(1);
 const REQUEST_HEADER_SIZE: usize = 8;

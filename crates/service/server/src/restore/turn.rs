@@ -1,8 +1,9 @@
-//! One restore at a time in the whole ensemble.
+//! Allows only one restore at a time in the whole ensemble.
 //!
-//! Scripts post a snapshot to all members, perhaps at once. And two different snapshots at a time
-//! would leave a mixture of both. So a restore holds an ephemeral node, and others wait until it is
-//! gone: with its restore, or with the session of a member that has died.
+//! Scripts post a snapshot to all members, possibly concurrently, and restoring two different
+//! snapshots at once would leave a mixture of both. So a restore holds an ephemeral znode as a
+//! lock. Other restores wait until the znode is deleted, when that restore ends or when the session
+//! of a dead member expires.
 
 use super::request::{encode, refusal};
 use super::session::{Lost, Session};
@@ -13,8 +14,8 @@ use std::time::Duration;
 use tree::reconcile::Step;
 use wire::{Acl, ErrorCode, OwnerKind};
 
-/// Waits until it is this restore's turn. `name` tells it from all others: an earlier session of
-/// this one may still have the node.
+/// Waits until this restore holds the lock. `name` identifies the restore, because an earlier
+/// session of the same restore may still own the znode.
 pub(super) fn wait(service: &Service, session: &mut Session, name: &Bytes) -> Result<(), Lost> {
     let path = || NODE.to_owned();
     let (data, acl, kind) =
@@ -25,7 +26,8 @@ pub(super) fn wait(service: &Service, session: &mut Session, name: &Bytes) -> Re
     loop {
         match ask(session, &take)? {
             None => return Ok(()),
-            // Where no client can have ephemeral nodes, restores trust that operators take turns.
+            // If clients cannot create ephemeral znodes, operators must avoid concurrent restores
+            // themselves.
             Some(ErrorCode::EphemeralOnLocalSession) => return Ok(()),
             Some(ErrorCode::NodeExists) => {}
             Some(code) => {
@@ -57,6 +59,6 @@ fn ask(session: &mut Session, step: &Step) -> Result<Option<ErrorCode>, Lost> {
     Ok(refusal.map(|err| ErrorCode::from_number(err).unwrap_or(ErrorCode::SystemError)))
 }
 
-/// Among the servers' own nodes, which no restore changes.
+/// The lock znode. It is among the servers' own znodes, which a restore never changes.
 const NODE: &str = "/zookeeper/quorate-restore";
 const LOOK_EVERY: Duration = Duration::from_millis(250);

@@ -10,22 +10,22 @@ use storage::{LockError, RestoreError};
 /// Why a server did not start.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
-    /// The data directory is missing or cannot be used, or another server has it.
+    /// The data directory is missing or unusable, or another server has locked it.
     #[error(transparent)]
     DataDir(#[from] LockError),
-    /// The port for clients cannot be opened.
+    /// The client port cannot be bound.
     #[error("cannot listen on {address}: {source}{}", advice(source))]
     Listen {
         /// The host and the port, as configured.
         address: String,
-        /// The system's error.
+        /// The operating system's error.
         source: io::Error,
     },
-    /// What is in the data directory was refused.
+    /// The contents of the data directory could not be recovered.
     #[error("{0}")]
     Recover(#[from] RecoverError),
-    /// The ensemble has removed this server. If it started with its old list of servers, it and
-    /// others that were removed as well might take themselves for the ensemble.
+    /// The ensemble has removed this server. If it started with its old server list, it could form
+    /// a separate ensemble with other removed servers.
     #[error(
         "{}: this server is {me}, and by the configuration {version} the servers are {servers}: it \
          has been removed. Remove that file to start it as one that joins: the command line must \
@@ -33,16 +33,16 @@ pub enum StartError {
         path.display()
     )]
     Removed {
-        /// This server's number.
+        /// This server's id.
         me: i64,
-        /// The version of the configuration in force, in hex.
+        /// The version of the committed configuration, in hex.
         version: String,
-        /// The numbers of the servers in that configuration.
+        /// The ids of the servers in that configuration.
         servers: String,
         /// The file that holds that configuration.
         path: PathBuf,
     },
-    /// The data is that of another engine, or the engine cannot run with these members.
+    /// The data belongs to another engine, or the engine cannot run with these members.
     #[error("{0}")]
     Engine(#[from] EngineError),
     /// An authentication scheme that is enforced does not exist.
@@ -54,15 +54,15 @@ pub enum StartError {
     /// The keys for datagrams cannot be used.
     #[error("quorate.totem.keyFile: {}: {source}", path.display())]
     Keys {
-        /// Their file.
+        /// The key file.
         path: PathBuf,
-        /// What is wrong with it.
+        /// What is wrong with the file.
         source: keyring::NoKeys,
     },
     /// The keys or the rules for Kerberos cannot be used.
     #[error("Kerberos: {0}")]
     Kerberos(String),
-    /// The system gives no threads or no randomness.
+    /// The operating system cannot provide threads or randomness.
     #[error("the system refuses what a server needs: {0}")]
     System(io::Error),
 }
@@ -76,7 +76,7 @@ fn advice(error: &io::Error) -> &'static str {
 }
 
 impl StartError {
-    /// The exit code of the process, with ZooKeeper's numbers.
+    /// The process exit code, using ZooKeeper's values.
     #[must_use]
     pub fn exit_code(&self) -> u8 {
         match self {

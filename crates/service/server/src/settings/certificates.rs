@@ -1,10 +1,10 @@
-//! Opens what a server needs for TLS between members.
+//! Loads the TLS configuration for connections between members.
 
 use crate::peers::PeerTls;
 use config::{BetweenServers, Config};
 use std::sync::Arc;
 
-/// How connections between members are encrypted; `None` if all are plain.
+/// The TLS configuration for connections between members; `None` if all are plaintext.
 pub(super) fn between_servers(config: &Config) -> Result<Option<Arc<PeerTls>>, tls::Error> {
     let (connects, accepts_plain) = match config.tls.between_servers {
         _ if config.ensemble.is_none() => return Ok(None),

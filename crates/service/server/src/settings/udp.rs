@@ -1,4 +1,4 @@
-//! Turns the configuration into the options of the port for datagrams.
+//! Builds the options of the datagram port.
 
 use crate::server::StartError;
 use base::WallTime;
@@ -10,7 +10,7 @@ use std::path::Path;
 use std::time::Duration;
 use storage::Disk;
 
-/// The options without the address, which the engine names, and without the [`incarnation`].
+/// The options, except for the address, which the engine supplies, and the [`incarnation`].
 ///
 /// # Errors
 /// If the keys cannot be read.
@@ -31,11 +31,12 @@ pub(super) fn options(ensemble: &Ensemble) -> Result<Option<Options>, StartError
     Ok(Some(options))
 }
 
-/// Takes a number that is larger than at any start before: others drop the datagrams of a smaller one
-/// as replays. The file keeps it growing if the clock is set back, the clock if the disk is lost.
+/// Allocates a number that is larger than at any earlier start, because other members drop
+/// datagrams with a smaller number as replays. The file keeps the number increasing if the clock is
+/// set back, and the clock does so if the disk is lost.
 ///
 /// # Errors
-/// If the file in this directory cannot be read or written.
+/// If the file in `dir` cannot be read or written.
 pub(crate) fn incarnation<D: Disk>(
     disk: &D,
     dir: &Path,
@@ -47,7 +48,8 @@ pub(crate) fn incarnation<D: Disk>(
     Ok(number.cast_unsigned())
 }
 
-/// Connections tell of a crash here. The port's probes only open sockets that had no route before.
+/// TCP connections already detect crashes. The port's probes only open sockets that had no route
+/// before.
 const PROBE_EVERY: Duration = Duration::from_secs(1);
 
 #[cfg(test)]

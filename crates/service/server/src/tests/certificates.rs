@@ -1,4 +1,4 @@
-//! An authority of a test, and the certificates that it signs.
+//! A test CA, and the certificates that it signs.
 
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 use std::fs;
@@ -22,12 +22,12 @@ impl Authority {
         Authority { folder, issuer }
     }
 
-    /// The file that makes others trust this authority.
+    /// The trust store file that contains this CA's certificate.
     pub(crate) fn trust(&self) -> PathBuf {
         self.folder.path().join("trust.pem")
     }
 
-    /// A file with a key, and a certificate with this common name. It is valid for loopback.
+    /// Writes a file with a key and a certificate for the common name `name`, valid for loopback.
     pub(crate) fn sign(&self, name: &str) -> PathBuf {
         let names = ["localhost", "127.0.0.1"].map(str::to_owned);
         let mut params = CertificateParams::new(names).unwrap();
@@ -39,7 +39,7 @@ impl Authority {
         path
     }
 
-    /// What a side needs that has such a certificate.
+    /// TLS options for an endpoint with such a certificate.
     pub(crate) fn options(&self, name: &str) -> Options {
         let key_store = Some(Store::at(self.sign(name)));
         Options { key_store, trust_store: Some(Store::at(self.trust())), ..Options::default() }

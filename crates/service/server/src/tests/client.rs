@@ -45,7 +45,7 @@ impl<S: Read + Write> Client<S> {
         Client { stream, next_xid: 0 }
     }
 
-    /// Asks for a session, a new one or that of `session_id`; `None` if the server hangs up.
+    /// Requests a new session, or resumes `session_id`; `None` if the server closes the connection.
     pub(super) fn handshake(
         &mut self,
         session_id: i64,
@@ -61,13 +61,14 @@ impl<S: Read + Write> Client<S> {
             read_only: Some(false),
         }
         .encode(&mut frame);
-        // Over TLS a write waits for the server's half of the handshake, and so sees it hang up.
+        // Over TLS a write waits for the server's part of the handshake, so it can fail on a
+        // disconnect.
         unless_hung_up(self.try_send_frame(&frame))?;
         let frame = self.frame()?;
         Some(ConnectResponse::decode(&mut Reader::new(&frame)).unwrap())
     }
 
-    /// Sends a request and gives its xid.
+    /// Sends a request and returns its xid.
     pub(super) fn send(&mut self, op: OpCode, body: impl FnOnce(&mut Vec<u8>)) -> i32 {
         let mut frame = Vec::new();
         self.next_xid += 1;
@@ -77,13 +78,13 @@ impl<S: Read + Write> Client<S> {
         self.next_xid
     }
 
-    /// Sends a request and waits for its reply; events before it are lost.
+    /// Sends a request and waits for its reply. Events that arrive first are discarded.
     pub(super) fn call(&mut self, op: OpCode, body: impl FnOnce(&mut Vec<u8>)) -> Answer {
         self.try_call(op, body).expect("an answer")
     }
 
-    /// The same; `None` if the server closes the connection, as a leader does when it stops
-    /// leading.
+    /// Like `call`, but `None` if the server closes the connection, as a leader does when it steps
+    /// down.
     pub(super) fn try_call(
         &mut self,
         op: OpCode,
@@ -116,7 +117,7 @@ impl<S: Read + Write> Client<S> {
         self.try_get(path, watch).expect("an answer")
     }
 
-    /// The same; `None` if the server hangs up.
+    /// Like `get`, but `None` if the server closes the connection.
     pub(super) fn try_get(&mut self, path: &str, watch: bool) -> Option<Result<Vec<u8>, i32>> {
         let answer = self.try_call(OpCode::GetData, |out| get(path, watch).encode(out))?;
         if answer.header.err != 0 {
@@ -125,7 +126,7 @@ impl<S: Read + Write> Client<S> {
         Some(Ok(Reader::new(&answer.body).buffer().unwrap().unwrap_or_default().to_vec()))
     }
 
-    /// The next reply or event; `None` at the end.
+    /// The next reply or event; `None` at the end of the stream.
     pub(super) fn answer(&mut self) -> Option<Answer> {
         let frame = self.frame()?;
         let mut reader = Reader::new(&frame);
@@ -142,7 +143,7 @@ impl<S: Read + Write> Client<S> {
         self.stream.write_all(&[&length, frame].concat())
     }
 
-    /// Waits until the server hangs up, and gives what it said before.
+    /// Waits until the server closes the connection, and returns the bytes received until then.
     pub(super) fn rest(&mut self) -> Vec<u8> {
         let mut rest = Vec::new();
         match self.stream.read_to_end(&mut rest) {
@@ -161,14 +162,14 @@ impl<S: Read + Write> Client<S> {
     }
 }
 
-/// `None` if the server has closed the connection. One that only stays silent fails the test.
+/// `None` if the server has closed the connection. A timeout fails the test.
 fn unless_hung_up(result: io::Result<()>) -> Option<()> {
     let is_silent = result.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock);
     assert!(!is_silent, "no answer");
     result.ok()
 }
 
-/// The answer to a four-letter word.
+/// The response to a four-letter word.
 pub(super) fn word(address: SocketAddr, word: &[u8]) -> String {
     let mut client = Client::dial(address);
     client.stream.write_all(word).unwrap();
@@ -193,5 +194,5 @@ pub(super) fn get(path: &str, watch: bool) -> PathWatchRequest<'_> {
     PathWatchRequest { path: Cow::Borrowed(path), watch }
 }
 
-/// Far longer than anything here takes.
+/// A timeout that no test should reach.
 const PATIENCE: Duration = Duration::from_secs(20);

@@ -1,4 +1,4 @@
-//! How connections begin and end: which worker gets them, and what their clients still hear.
+//! How connections start and end: which worker gets them, and what their clients still receive.
 
 use super::Running;
 use super::client::{Client, get, word};
@@ -30,8 +30,8 @@ fn the_last_reply_comes_although_the_client_has_sent_more() {
     }
 }
 
-/// A client that has seen the end of its connection may connect again at once, and the old
-/// connection is no longer shown.
+/// A client that has seen its connection close can reconnect immediately, and the old connection is
+/// no longer listed.
 #[test]
 fn a_connection_that_has_ended_counts_no_more() {
     let running = Running::start(&[("maxClientCnxns", "1")]);

@@ -1,5 +1,5 @@
 //! Runs whole ensembles in one process. The tests check what each member reports, which clients it
-//! serves, and what happens to strangers on the ports for members.
+//! serves, and how it treats non-members on the peer ports.
 
 mod ring;
 
@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::{Duration, Instant};
 use wire::quorum::{LearnerInfo, Opening, OpeningForm, PacketKind, put_packet_with_data};
 
-/// Three members, each at an address of its own.
+/// Three members, each with its own IP address.
 struct Ensemble {
     members: Vec<Member>,
     options: Vec<(&'static str, &'static str)>,
@@ -24,7 +24,7 @@ struct Member {
     server: Option<Server>,
     dir: tempfile::TempDir,
     ip: Ipv4Addr,
-    /// The address for clients, also while the member is stopped.
+    /// The client address, which is kept while the member is stopped.
     address: SocketAddr,
 }
 
@@ -81,7 +81,7 @@ impl Ensemble {
         word(self.members[index].address, four)
     }
 
-    /// Waits until a member's answer contains this text.
+    /// Waits until a member's response to a four-letter word contains `part`.
     fn await_answer(&self, index: usize, four: &[u8], part: &str) -> String {
         let until = Instant::now() + PATIENCE;
         loop {
@@ -93,14 +93,14 @@ impl Ensemble {
         }
     }
 
-    /// Waits until all three serve; gives the leader and the others.
+    /// Waits until all three members are serving. Returns the leader and the other two.
     fn await_all(&self) -> (usize, [usize; 2]) {
         let until = Instant::now() + PATIENCE;
         loop {
             let modes: Vec<String> =
                 (0..3).map(|index| self.await_answer(index, b"srvr", "Mode: ")).collect();
             let leads = |index: &usize| modes[*index].contains("Mode: leader\n");
-            // The leader may have changed while the others were asked.
+            // The leader may have changed between the queries.
             if let [leader] = (0..3).filter(leads).collect::<Vec<usize>>()[..] {
                 return (leader, [(leader + 1) % 3, (leader + 2) % 3]);
             }
@@ -108,13 +108,13 @@ impl Ensemble {
         }
     }
 
-    /// How often each member has begun an election. A member that follows another may have done so
-    /// before it knew of the new leader.
+    /// The number of elections that each member has started. A follower may have started one before
+    /// it learned of the new leader.
     fn elections(&self) -> [u64; 3] {
         [0, 1, 2].map(|index| metric(&self.ask(index, b"mntr"), "zk_looking_count"))
     }
 
-    /// Sends this to a member's port and waits until it hangs up.
+    /// Sends `bytes` to a member's port, and waits until the member closes the connection.
     fn knock(&self, index: usize, port: u16, bytes: &[u8]) {
         let mut client = self.call(index, port);
         client.stream.write_all(bytes).unwrap();
@@ -134,13 +134,13 @@ impl Drop for Ensemble {
     }
 }
 
-/// The value of a whole number that `mntr` tells.
+/// The value of an integer metric in the output of `mntr`.
 fn metric(told: &str, name: &str) -> u64 {
     let value = told.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix('\t'));
     value.unwrap_or_else(|| panic!("no {name} in {told}")).parse().unwrap()
 }
 
-/// The keys of each engine.
+/// The configuration keys that select each engine.
 const ZAB: &[(&str, &str)] = &[];
 const RAFT: &[(&str, &str)] = &[("engine", "raft")];
 const PAXOS: &[(&str, &str)] = &[("engine", "paxos")];
@@ -237,13 +237,13 @@ fn measures_its_learners(keys: &'static [(&'static str, &'static str)]) {
     let again = moved.handshake(session.session_id, &session.password).unwrap();
     assert_eq!(again.session_id, session.session_id);
     let told = ensemble.await_answer(leader, b"mntr", "zk_revalidate_count\t1\n");
-    // Of each of the four proposals, a quorum's acknowledgements count, and later ones do not.
+    // For each of the four proposals, only the acknowledgements that form the quorum are counted.
     let acks = |index: usize| format!("zk_cnt_{}_ack_latency", index + 1);
     let count = |name: &str| if told.contains(name) { metric(&told, name) } else { 0 };
     assert_eq!((0..3).map(|index| count(&acks(index))).sum::<u64>(), 8, "{told}");
     for index in others {
         let id = index + 1;
-        // Sizes are told first, and times when a frame that waited has gone.
+        // Queue sizes are reported first, and wait times only after a queued frame has been sent.
         let told =
             ensemble.await_answer(leader, b"mntr", &format!("_{id}_learner_handler_qp_time_ms"));
         assert!(metric(&told, &format!("zk_cnt_{id}_learner_handler_qp_size")) > 0);
@@ -348,8 +348,8 @@ fn strangers_on_the_ports_for_members_are_sent_away_and_nobody_else_notices() {
         assert_eq!(client.set("/zookeeper/quota", b""), 0);
     }
     let (alive, own) = (others[1] as i64 + 1, leader as i64 + 1);
-    // The first follower speaks an old version, the second is connected already, and the third has
-    // the leader's own id.
+    // The first follower uses an old protocol version, the second is already connected, and the
+    // third has the leader's own id.
     for (id, version) in [(alive, 1), (alive, 0x10000), (own, 0x10000)] {
         let info = LearnerInfo { protocol_version: version, ..LearnerInfo::new(id, 0) };
         let mut frame = Vec::new();
@@ -357,7 +357,7 @@ fn strangers_on_the_ports_for_members_are_sent_away_and_nobody_else_notices() {
         put_packet_with_data(&mut frame, kind, 0, |data| jute::Encode::encode(&info, data));
         ensemble.knock(leader, QUORUM, &frame);
     }
-    // A second server with an id, the member's own and another's, hangs up by itself or is sent away.
+    // A second server with the member's own id or another id either disconnects or is rejected.
     for server_id in [own, alive, 77] {
         let opening = Opening { form: OpeningForm::Bare, server_id, addresses: Vec::new() };
         let mut bytes = Vec::new();
@@ -390,7 +390,7 @@ fn sends_strangers_away(engine: &'static [(&'static str, &'static str)]) {
         (0..3).for_each(|index| ensemble.knock(index, QUORUM, &bytes));
         assert_eq!(client.set("/zookeeper/quota", b""), 0);
     }
-    // A member of another cluster, with the id of a member here.
+    // A member of another cluster that has the id of a member of this one.
     let dir = tempfile::tempdir().unwrap();
     let mut config = ensemble.config(others[0], dir.path());
     let members = config.ensemble.as_mut().unwrap();
@@ -459,7 +459,7 @@ fn data_of_the_other_engine_is_refused() {
         let text = refused.to_string();
         assert!(text.contains("engine=raft") && text.contains("quorate migrate"), "{text}");
     }
-    // Data of another member or another cluster is refused as well.
+    // The data of another member or another cluster is rejected too.
     ensemble.options = vec![("engine", "raft"), ("quorate.cluster", "another")];
     let refused = Server::start(ensemble.config(0, &dir), options()).err().unwrap();
     assert!(refused.to_string().contains("journal.0000000000000001"), "{refused}");
@@ -474,5 +474,5 @@ fn who_says_nothing_on_the_election_port_is_sent_away() {
 
 const QUORUM: u16 = 12888;
 const ELECTION: u16 = 13888;
-/// Far longer than anything here takes.
+/// A timeout that no test should reach.
 const PATIENCE: Duration = Duration::from_secs(60);

@@ -1,4 +1,4 @@
-//! Clients that exceed their limits, and other clients beside them.
+//! Clients that exceed their limits, and the effect on other clients.
 
 use super::Running;
 use super::client::{Client, create, get, word};
@@ -14,7 +14,7 @@ fn an_address_has_only_so_many_connections() {
     assert_eq!(Client::dial(running.address).rest(), b"");
     assert!(first.get("/", false).is_ok());
     drop(second);
-    // The connection no longer counts as soon as the server has seen its end.
+    // The connection stops counting as soon as the server has seen it close.
     while Client::dial(running.address).handshake(0, &[0; 16]).is_none() {}
 }
 
@@ -74,7 +74,7 @@ fn malformed_requests_cost_nobody_else() {
             bad.rest();
         }
     }
-    // A multi of multis, as deep as a frame can say it.
+    // Nested multis, as deep as a frame allows.
     let mut deep = Client::open(running.address);
     deep.send(OpCode::Multi, |out| {
         for _ in 0..50_000 {
@@ -104,7 +104,7 @@ fn who_does_not_read_holds_up_nobody_and_takes_little_memory() {
     for node in 0..100 {
         assert_eq!(other.create(&format!("/o{node}"), b""), 0);
     }
-    // 180 MB wait to be read.
+    // 180 MB of replies are waiting to be read.
     let grown = resident().saturating_sub(before);
     assert!(grown < 32 << 20, "{grown} bytes");
     assert!(word(running.address, b"cons").contains("/127.0.0.1:"));
@@ -163,7 +163,7 @@ fn is_alone_in_process() -> bool {
     std::env::args().any(|argument| argument == "--exact")
 }
 
-/// Runs the current test in a process of its own, where other tests do not allocate.
+/// Runs the current test in its own process, where no other tests allocate memory.
 fn run_alone() {
     let thread = std::thread::current();
     let mut command = std::process::Command::new(std::env::current_exe().unwrap());
@@ -173,7 +173,7 @@ fn run_alone() {
     assert!(output.status.success() && text.contains(" 1 passed;"), "{text}");
 }
 
-/// Bytes of memory that the process has.
+/// The resident memory of the process, in bytes.
 fn resident() -> usize {
     let status = std::fs::read_to_string("/proc/self/status").unwrap();
     let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).unwrap();

@@ -1,4 +1,4 @@
-//! How members find each other: by IPv6, and after all of them have moved.
+//! How members find each other: over IPv6, and after all their addresses have changed.
 
 use super::client::{Client, word};
 use super::options;
@@ -7,7 +7,7 @@ use crate::Server;
 use config::Sources;
 use std::time::{Duration, Instant};
 
-/// Three members that are not started yet. Each has a directory that it keeps.
+/// Three members, initially stopped. Each keeps its directory across restarts.
 struct Members {
     dirs: [tempfile::TempDir; 3],
     running: Vec<Server>,
@@ -18,7 +18,7 @@ impl Members {
         Members { dirs: [(); 3].map(|()| tempfile::tempdir().unwrap()), running: Vec::new() }
     }
 
-    /// Starts all members on these hosts, on unused ports.
+    /// Starts all members on `host`, on unused ports.
     fn start(&mut self, host: &str, options: &[(&str, &str)]) {
         let ports = free_ports(2 * 3);
         let servers: Vec<(String, String)> = (1..)
@@ -53,7 +53,7 @@ impl Members {
         self.running.drain(..).for_each(Server::stop);
     }
 
-    /// Opens a session on each member, as soon as it serves.
+    /// Opens a session on each member, once all are serving.
     fn clients(&self) -> Vec<Client> {
         let until = Instant::now() + PATIENCE;
         let serves = |server: &Server| word(server.address(), b"srvr").contains("Mode: ");
@@ -92,6 +92,6 @@ fn over_raft_members_that_have_all_moved_find_each_other_by_their_files() {
     }
 }
 
-/// Far longer than anything here takes.
+/// A timeout that no test should reach.
 const PATIENCE: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_millis(20);

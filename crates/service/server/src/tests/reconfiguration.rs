@@ -1,4 +1,4 @@
-//! Members that come and go while the ensemble runs.
+//! Members that join and leave a running ensemble.
 
 use super::client::{Client, word};
 use super::options;
@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 use wire::{ErrorCode, OpCode, Stat};
 
-/// An ensemble on loopback, each server with a file of its own.
+/// An ensemble on loopback. Each server has its own configuration file.
 struct Ensemble {
     dir: tempfile::TempDir,
     lines: Vec<String>,
@@ -21,7 +21,7 @@ struct Ensemble {
 }
 
 impl Ensemble {
-    /// Servers 1 to 3.
+    /// Starts servers 1 to 3.
     fn start(keys: &str) -> Ensemble {
         let dir = tempfile::tempdir().unwrap();
         let ports = free_ports(4 * 3);
@@ -47,7 +47,7 @@ impl Ensemble {
         let data = self.dir.path().join(id.to_string());
         fs::create_dir(&data).unwrap();
         fs::write(data.join("myid"), id.to_string()).unwrap();
-        // Over other engines, members give up one that is silent for a tick or less.
+        // With the other engines, members consider a peer failed after a tick of silence or less.
         let tick = if keys.contains("engine=") { 1000 } else { 200 };
         let text = format!(
             "# a comment\ndataDir={}\ntickTime={tick}\ninitLimit=50\nsyncLimit=25\n\
@@ -57,7 +57,7 @@ impl Ensemble {
         fs::write(self.file(id), text).unwrap();
     }
 
-    /// Starts a server with the files as they are.
+    /// Starts a server from its current files.
     fn run(&mut self, id: usize) {
         let (file, read) = (self.file(id), |path: &Path| Ok(fs::read(path).ok()));
         let sources = Sources::new().file(file.to_str().unwrap(), &fs::read(&file).unwrap());
@@ -75,7 +75,7 @@ impl Ensemble {
         self.servers[id - 1].as_ref().unwrap().address()
     }
 
-    /// A session, as soon as the server serves.
+    /// Opens a session as soon as the server is serving.
     fn client(&self, id: usize) -> Client {
         let until = Instant::now() + PATIENCE;
         loop {
@@ -130,7 +130,7 @@ impl Drop for Ensemble {
     }
 }
 
-/// Ports that nobody has at the moment.
+/// Ports that are currently unused.
 pub(super) fn free_ports(count: usize) -> Vec<u16> {
     let listeners: Vec<TcpListener> =
         (0..count).map(|_| TcpListener::bind("127.0.0.1:0").unwrap()).collect();
@@ -149,12 +149,13 @@ fn change_to(client: &mut Client, members: &str) -> Result<String, i32> {
     change_by(client, [None, None, Some(members)])
 }
 
-/// Who joins, who leaves, or all members.
+/// Sends a reconfiguration. `texts` are the joining servers, the leaving servers, and the full new
+/// membership.
 fn change_by(client: &mut Client, texts: [Option<&str>; 3]) -> Result<String, i32> {
     try_change_by(client, texts).expect("an answer")
 }
 
-/// The same; `None` if the server closes the connection instead of answering.
+/// Like `change_by`, but `None` if the server closes the connection instead of replying.
 fn try_change_by(client: &mut Client, texts: [Option<&str>; 3]) -> Option<Result<String, i32>> {
     let answer = client.try_call(OpCode::Reconfig, |out| {
         for text in texts {
@@ -184,7 +185,7 @@ fn members_join_leave_and_change_and_a_restart_finds_the_last_configuration() {
     let backup = fs::read_to_string(format!("{}.bak", file.display())).unwrap();
     assert!(backup.contains("server.1=") && backup.contains("# a comment"), "{backup}");
 
-    // One joins, which begins with the others and itself.
+    // A fourth server joins. Its initial configuration lists the others and itself.
     ensemble.write(4, &ensemble.lines.join("\n"), keys);
     ensemble.run(4);
     drop(ensemble.client(4));
@@ -193,7 +194,7 @@ fn members_join_leave_and_change_and_a_restart_finds_the_last_configuration() {
     assert!(joined.contains(&joiner), "{joined}");
     ensemble.have(&[1, 2, 3, 4], &joined);
 
-    // The leader leaves, and hands over; it serves on without a vote.
+    // The leader leaves and transfers leadership. It continues to serve without a vote.
     let leader = ensemble.leader(&[1, 2, 3, 4]);
     let left = change(&mut ensemble.client(leader), None, Some(&leader.to_string())).unwrap();
     assert!(!left.contains(&format!("server.{leader}=")), "{left}");
@@ -201,7 +202,7 @@ fn members_join_leave_and_change_and_a_restart_finds_the_last_configuration() {
     let next = ensemble.leader(&[1, 2, 3, 4]);
     assert_ne!(next, leader);
 
-    // It comes back as an observer, and then as a voter.
+    // It rejoins as an observer, and then as a voter.
     let observer = ensemble.lines[leader - 1].replace(":participant;", ":observer;");
     let observed = change(&mut ensemble.client(next), Some(&observer), None).unwrap();
     ensemble.have(&[1, 2, 3, 4], &observed);
@@ -222,7 +223,7 @@ fn over_totem_members_join_leave_and_change_as_well() {
     changes_through_joint_configurations("totem");
 }
 
-/// There a member that was removed serves no more.
+/// With these engines, a removed member stops serving.
 fn changes_through_joint_configurations(engine: &str) {
     let keys = format!("reconfigEnabled=true\nengine={engine}");
     let mut ensemble = Ensemble::start(&keys);
@@ -238,7 +239,7 @@ fn changes_through_joint_configurations(engine: &str) {
     let dynamic = format!("{}.dynamic.{version}", ensemble.file(1).display());
     assert_eq!(fs::read_to_string(dynamic).unwrap(), ensemble.lines.join("\n"));
 
-    // The leader leaves, and hands over.
+    // The leader leaves and transfers leadership.
     let leader = ensemble.leader(&[1, 2, 3, 4]);
     let left = ensemble.remove_at_itself(leader);
     assert!(!left.contains(&format!("server.{leader}=")), "{left}");
@@ -246,7 +247,7 @@ fn changes_through_joint_configurations(engine: &str) {
     ensemble.have(&rest, &left);
     let next = ensemble.leader(&rest);
 
-    // It comes back as an observer, and then as a voter.
+    // It rejoins as an observer, and then as a voter.
     let observer = ensemble.lines[leader - 1].replace(":participant;", ":observer;");
     let observed = change(&mut ensemble.client(next), Some(&observer), None).unwrap();
     ensemble.have(&[1, 2, 3, 4], &observed);
@@ -266,7 +267,8 @@ fn changes_through_joint_configurations(engine: &str) {
     leave_move_and_restart(&mut ensemble, leader, next);
 }
 
-/// Of four, `leader` one that follows by now and `next` the one that leads.
+/// Continues with four members. `leader` is the former leader, now a follower, and `next` is the
+/// current leader.
 fn leave_move_and_restart(ensemble: &mut Ensemble, leader: usize, next: usize) {
     // A follower leaves.
     let follower = (1..=4).find(|id| *id != next && *id != leader).unwrap();
@@ -276,7 +278,7 @@ fn leave_move_and_restart(ensemble: &mut Ensemble, leader: usize, next: usize) {
     let refused = change(&mut ensemble.client(next), Some("server.9=127.0.0.1:1:2"), None);
     assert_eq!(refused, Err(ErrorCode::BadArguments.number()));
 
-    // One member moves to another port for clients. Clients that are connected stay.
+    // One member changes its client port. Existing connections stay open.
     let moves = rest.iter().copied().find(|id| *id != next).unwrap();
     let port = free_ports(1)[0];
     let (line, _) = ensemble.lines[moves - 1].rsplit_once(':').unwrap();
@@ -291,7 +293,7 @@ fn leave_move_and_restart(ensemble: &mut Ensemble, leader: usize, next: usize) {
     ensemble.have(&rest, &text);
     assert_eq!(stays.get("/zookeeper/config", false), Ok(text.clone().into_bytes()));
 
-    // The remaining members start again with the files that were written.
+    // The remaining members restart from the files that were written.
     (1..=4).for_each(|id| ensemble.stop(id));
     rest.iter().for_each(|id| ensemble.run(*id));
     ensemble.have(&rest, &text);
@@ -320,7 +322,7 @@ fn an_observer_that_keeps_nothing_fetches_its_state_and_ends_when_it_is_to_vote(
     let state = ensemble.dir.path().join("4/version-2");
     assert!(!state.exists());
 
-    // What others write while it is down is there as well when it comes back.
+    // After a restart, the observer also has the writes made while it was down.
     ensemble.stop(4);
     assert_eq!(ensemble.client(2).create("/meanwhile", b"2"), 0);
     ensemble.run(4);
@@ -330,7 +332,7 @@ fn an_observer_that_keeps_nothing_fetches_its_state_and_ends_when_it_is_to_vote(
     ensemble.have(&[4], &observed);
     assert!(!state.exists());
 
-    // As a voter it must keep what it acknowledges.
+    // As a voter it must persist what it acknowledges.
     let voting = change(&mut ensemble.client(1), Some(&voter), None).unwrap();
     let failure = ensemble.servers[3].as_ref().unwrap().failure();
     let until = Instant::now() + PATIENCE;
@@ -357,7 +359,7 @@ fn without_reconfiguration_the_file_counts_and_stays_as_it_is() {
     assert!(names.flatten().all(|entry| !entry.file_name().to_string_lossy().contains("dynamic")));
 }
 
-/// Far longer than anything here takes.
+/// A timeout that no test should reach.
 const PATIENCE: Duration = Duration::from_secs(30);
-/// Time between two looks.
+/// The polling interval.
 const PAUSE: Duration = Duration::from_millis(20);

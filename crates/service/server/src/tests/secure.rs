@@ -1,4 +1,4 @@
-//! Clients that connect by TLS, and others that should or should not.
+//! Clients that connect with TLS, and which other clients the ports accept or reject.
 
 use super::certificates::Authority;
 use super::client::{Client, word};
@@ -15,7 +15,7 @@ use wire::{Acl, Acls, CreateRequest, Id, OpCode};
 
 type Secure = Client<StreamOwned<ClientConnection, TcpStream>>;
 
-/// A server with these options besides its certificates.
+/// Starts a server with certificates and these additional options.
 fn start(authority: &Authority, options: &[(&str, &str)]) -> Running {
     let (key, trust) = (authority.sign("server"), authority.trust());
     let mut all = vec![
@@ -110,7 +110,7 @@ fn who_does_not_belong_at_the_port_is_told_so_at_once() {
         let error = stream.write_all(b"....").and_then(|()| stream.read(&mut [0; 9])).unwrap_err();
         assert!(error.to_string().contains(alert), "{error}");
     }
-    // The server counts a moment after it has sent the alert.
+    // The server updates the counter shortly after it has sent the alert.
     let began = Instant::now();
     while !word(running.address, b"mntr").contains("zk_unsuccessful_handshake\t4\n") {
         assert!(began.elapsed() < Duration::from_secs(20), "{}", word(running.address, b"mntr"));
@@ -141,7 +141,7 @@ fn handshakes_that_stall_hold_up_nobody_and_leave_nothing_behind() {
     let mut running = running;
     let began = Instant::now();
     running.stop();
-    // They may take 10 seconds.
+    // The stalled handshakes would take 10 seconds to time out.
     assert!(began.elapsed() < Duration::from_secs(5), "a stop does not wait for them");
 }
 

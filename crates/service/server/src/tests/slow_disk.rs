@@ -1,5 +1,4 @@
-//! A disk that is slow or does not answer at all: which clients have to wait for it, and which do
-//! not.
+//! A disk that is slow or hangs: which clients have to wait for it, and which do not.
 
 use super::client::{Client, create, word};
 use super::{NO_NODE, config, options};
@@ -12,20 +11,20 @@ use storage::simulated::{SimulatedDisk, SimulatedFile};
 use storage::{Disk, DiskFile, Entry};
 use wire::OpCode;
 
-/// How syncs go.
+/// How syncs behave.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Syncs {
-    /// Each takes no time.
+    /// Syncs return immediately.
     Quick,
-    /// Each takes a while.
+    /// Syncs are delayed.
     Slow,
-    /// None comes back.
+    /// Syncs do not return.
     Hang,
 }
 
 #[derive(Debug)]
 struct Gate {
-    /// How syncs go, and how many hang.
+    /// How syncs behave, and how many are hanging.
     state: Mutex<(Syncs, usize)>,
     changed: Condvar,
 }
@@ -47,7 +46,7 @@ impl Gate {
             Syncs::Quick => return,
             Syncs::Slow => {
                 drop(state);
-                std::thread::sleep(SLOW); // this is what the disk is like
+                std::thread::sleep(SLOW); // simulated disk latency
                 return;
             }
             Syncs::Hang => {}
@@ -149,7 +148,7 @@ impl DiskFile for GatedFile {
 fn start() -> (Server, Arc<Gate>) {
     let disk = GatedDisk::new();
     let gate = Arc::clone(&disk.1);
-    // No space is reserved ahead, so the operation that hangs is a commit.
+    // No space is preallocated, so the operation that hangs is a commit.
     let config = config(Path::new("/data"), &[("preAllocSize", "0")]);
     let server = Server::start_on(disk, config, Options { workers: 1, ..options() }).unwrap();
     (server, gate)
@@ -160,7 +159,8 @@ fn while_a_slow_disk_hangs_reads_and_words_are_answered_by_the_same_worker() {
     hang_after(Syncs::Slow);
 }
 
-/// The disk was fast before, so the worker does not leave the commit to the journalist.
+/// The disk has been fast so far, so the worker does not hand the commit to the `journalist`
+/// thread.
 #[test]
 fn while_a_quick_disk_hangs_once_reads_and_words_are_answered_for_the_only_worker() {
     hang_after(Syncs::Quick);
@@ -187,5 +187,5 @@ fn hang_after(before: Syncs) {
     server.stop();
 }
 
-/// Long enough for workers to leave commits to the journalist.
+/// Slow enough for workers to hand commits to the `journalist` thread.
 const SLOW: Duration = Duration::from_millis(15);

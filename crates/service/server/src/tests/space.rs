@@ -1,5 +1,5 @@
-//! What a server needs of its machine, such as files, space and directories, and how it goes on
-//! without.
+//! A server's use of file descriptors, disk space and directories, and how it copes when they are
+//! unavailable.
 
 use super::client::{Client, word};
 use super::{Running, config, options};
@@ -11,7 +11,7 @@ use storage::simulated::SimulatedDisk;
 #[test]
 fn a_write_waits_until_a_file_can_be_opened() {
     let disk = SimulatedDisk::default();
-    // Without a step there is no file that was opened ahead.
+    // Without preallocation, no file is opened in advance.
     let config = config(Path::new("/data"), &[("preAllocSize", "0")]);
     let server = Server::start_on(disk.clone(), config, options()).unwrap();
     let address = server.address();
@@ -20,8 +20,8 @@ fn a_write_waits_until_a_file_can_be_opened() {
     while !word(address, b"srvr").contains("Outstanding: 1") {
         assert!(!client.is_finished(), "no session without a log");
     }
-    // A thread that looks at the member locks it. A worker that finds it locked leaves the waiting
-    // write to that thread.
+    // A thread that inspects the member locks the driver. A worker that finds the driver locked
+    // leaves the pending write to that thread.
     for _ in 0..200 {
         word(address, b"mntr");
     }

@@ -1,4 +1,4 @@
-//! Links over TLS, and what an ensemble accepts while it changes to them.
+//! Links over TLS, and what an ensemble accepts while it migrates to TLS.
 
 use super::host::{Host, PATIENCE, free_address, link, wait_for};
 use super::links::{Pattern, exchange_thousands, pattern};
@@ -9,13 +9,14 @@ use std::sync::Arc;
 use std::time::Duration;
 use tls::Options;
 
-/// A side that connects by TLS or not, and accepts plain text or not.
+/// A host that dials with TLS if `connects` is set, and accepts plaintext if `accepts_plain` is
+/// set.
 fn host(authority: &Authority, connects: bool, accepts_plain: bool) -> Host {
     Host::start_as(settings(authority, connects, accepts_plain))
 }
 
 pub(super) fn settings(authority: &Authority, connects: bool, accepts_plain: bool) -> PeerSettings {
-    // As between servers by default.
+    // The default between servers.
     let options = Options { check_server_name: false, ..authority.options("member") };
     let client = connects.then(|| tls::Client::open(options.clone()).unwrap());
     let server = tls::Server::open(options).unwrap();

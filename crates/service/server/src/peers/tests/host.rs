@@ -1,4 +1,4 @@
-//! One side of links without a member. Inputs that the member would get are collected.
+//! A test endpoint for links, without a member. It collects the inputs that the member would get.
 
 use crate::inbox::{Inbox, Waiting};
 use crate::peers::{Home, PeerSettings, Peers, Place};
@@ -16,12 +16,12 @@ use std::time::Duration;
 use tokio::runtime::Runtime;
 use tokio::time::timeout;
 
-/// What the links are for.
+/// The channel of the test links.
 pub(super) const CHANNEL: Channel = Channel(1);
-/// Longer than anything takes.
+/// A timeout that no test should reach.
 pub(super) const PATIENCE: Duration = Duration::from_secs(30);
 
-/// One side. The tasks of its links run on a worker's thread, and the test plays the driver.
+/// One endpoint. Its link tasks run on a worker thread, and the test acts as the driver.
 pub(super) struct Host {
     pub(super) peers: Peers,
     pub(super) inbox: Arc<Inbox>,
@@ -82,7 +82,7 @@ impl Host {
         }
     }
 
-    /// Waits until something is in the inbox, or has been.
+    /// Waits until something has been put in the inbox.
     pub(super) fn wait(&self) {
         let kicked = self.place.worker.kick.notified();
         let kicked = self.waits.block_on(async { timeout(PATIENCE, kicked).await });
@@ -98,7 +98,8 @@ impl Host {
         is_any
     }
 
-    /// Checks that no input is left: the next one is that of a failed dial, which this makes.
+    /// Asserts that no input is pending, by making a dial fail and checking that this failure is
+    /// the next input.
     pub(super) fn assert_silent(&mut self) {
         let nobody = LinkId(999_999);
         self.dial(nobody, &[]);
@@ -119,7 +120,7 @@ impl Host {
         link
     }
 
-    /// Why that link goes down next.
+    /// Expects that link to go down next, and returns the reason.
     pub(super) fn down(&mut self, expected: LinkId) -> String {
         let news = self.next();
         let Input::LinkDown { link, reason } = news else { panic!("not down: {news:?}") };
@@ -127,7 +128,7 @@ impl Host {
         reason
     }
 
-    /// The bytes that come next, until there are so many.
+    /// Receives exactly `size` bytes from the link.
     pub(super) fn receive(&mut self, from: LinkId, size: usize) -> Vec<u8> {
         let mut all = Vec::new();
         while all.len() < size {
@@ -142,7 +143,7 @@ impl Host {
         all
     }
 
-    /// The bytes that come on the first link with any, until there are so many.
+    /// Receives `size` bytes from the first link that delivers any.
     pub(super) fn first_received(&mut self, size: usize) -> Vec<u8> {
         let mut all = Vec::new();
         while all.len() < size {
@@ -157,7 +158,7 @@ impl Host {
         self.peers.send(link, frame.into());
     }
 
-    /// Sends at once.
+    /// Sends a frame and flushes.
     pub(super) fn send_now(&mut self, link: LinkId, frame: impl Into<Bytes>) {
         self.send(link, frame);
         self.peers.flush();
@@ -176,7 +177,7 @@ fn addresses(texts: &[&str]) -> Addresses {
     texts.iter().map(|text| (*text).to_owned()).collect()
 }
 
-/// An address of loopback that no other test uses, with a port that was free.
+/// A loopback address that no other test uses, with a port that was free.
 pub(super) fn free_address() -> String {
     static GIVEN: AtomicU8 = AtomicU8::new(1);
     let [.., high, low] = std::process::id().to_be_bytes();
@@ -185,12 +186,12 @@ pub(super) fn free_address() -> String {
     listener.local_addr().unwrap().to_string()
 }
 
-/// Two sides with one link: the one that was dialled from, then the other.
+/// Two hosts with one link between them: the dialling host, then the listening host.
 pub(super) fn linked() -> [(Host, LinkId); 2] {
     link(Host::start(), Host::start())
 }
 
-/// Links two sides.
+/// Links two hosts.
 pub(super) fn link(mut dialler: Host, mut listener: Host) -> [(Host, LinkId); 2] {
     let address = free_address();
     listener.listen(&[&address]);
@@ -207,7 +208,7 @@ pub(super) fn link(mut dialler: Host, mut listener: Host) -> [(Host, LinkId); 2]
     [(dialler, id), (listener, accepted)]
 }
 
-/// A side with a link, and a bare socket at its other end.
+/// A host with a link, and a bare socket at the link's other end.
 pub(super) fn with_socket() -> (Host, LinkId, TcpStream) {
     let mut host = Host::start();
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
@@ -220,7 +221,7 @@ pub(super) fn with_socket() -> (Host, LinkId, TcpStream) {
     (host, id, socket)
 }
 
-/// Connects once somebody listens there, and hangs up.
+/// Waits until `address` accepts a connection, and disconnects.
 pub(super) fn wait_for(address: &str) {
     let address = address.parse().unwrap();
     while TcpStream::connect_timeout(&address, PATIENCE).is_err() {

@@ -1,4 +1,4 @@
-//! What goes over links, and how they end.
+//! Data transfer over links, and how links end.
 
 use super::host::{Host, PATIENCE, linked, with_socket};
 use crate::peers::source::Source;
@@ -12,7 +12,7 @@ use std::net::{Shutdown, TcpStream};
 use std::sync::mpsc::channel;
 use std::time::{Duration, Instant};
 
-/// Bytes that tell where they are in a stream.
+/// Bytes whose values depend on their offset in the stream.
 pub(super) fn pattern(from: usize, size: usize) -> Vec<u8> {
     (from..from + size).map(|at| (at / 251 + at) as u8).collect()
 }
@@ -27,13 +27,13 @@ fn read_all(socket: &mut TcpStream, size: usize) -> Vec<u8> {
 pub(super) struct Pattern {
     at: usize,
     end: usize,
-    /// Where it breaks off.
+    /// The offset at which the stream fails.
     breaks_at: usize,
     rests: bool,
 }
 
 impl Pattern {
-    /// From here to there.
+    /// The pattern from offset `at` to `end`.
     pub(super) fn new(at: usize, end: usize) -> Pattern {
         Pattern { at, end, breaks_at: usize::MAX, rests: false }
     }
@@ -64,7 +64,7 @@ pub(super) fn exchange_thousands(mut sides: [(Host, LinkId); 2]) {
     let (mut sent, mut at) = ([0; 2], 0);
     for round in 0..300 {
         for (side, (host, link)) in sides.iter_mut().enumerate() {
-            // More frames than one write takes, of many sizes, and none of them may be lost.
+            // More frames than fit in one write, of many sizes. None may be lost.
             for frame in 0..100 {
                 let size = (round * 37 + frame * frame) % 400;
                 host.send(*link, pattern(sent[side], size));
@@ -111,7 +111,7 @@ fn a_source_is_asked_as_it_is_taken_and_later_frames_come_behind_it() {
     let [(mut sender, to), (mut receiver, from)] = linked();
     sender.send(to, pattern(0, 1000));
     sender.peers.send_source(to, Box::new(Pattern::new(1000, size)));
-    // More than may wait behind a peer that is merely slow.
+    // More than the queue limit for a peer that is merely slow.
     let behind = Bytes::from(vec![7; 1 << 20]);
     (0..70).for_each(|_| sender.send_now(to, behind.clone()));
     let mut at = 0;
@@ -139,7 +139,7 @@ fn a_source_that_rests_does_so_behind_each_piece() {
     sender.send_now(to, Bytes::from_static(b"behind"));
     let received = receiver.receive(from, size + 6);
     assert!(received[..size] == pattern(0, size) && received[size..] == *b"behind");
-    // The clock of the tasks counts in milliseconds.
+    // The runtime's timer has millisecond resolution.
     let pieces = size.div_ceil(CHUNK_SIZE_MAX) as u32;
     assert!(began.elapsed() >= (pieces - 1) * Duration::from_millis(1));
 }
@@ -174,7 +174,7 @@ fn a_close_sends_what_waits_although_something_came_that_nobody_reads() {
     assert!(read_all(&mut socket, size) == pattern(0, size));
     assert_eq!(socket.read(&mut [0]).unwrap(), 0);
     drop(socket);
-    // The member hears no more of the link, and nothing more is sent.
+    // The member gets no more events for the link, and nothing more is sent.
     host.send_now(link, Bytes::from_static(b"late"));
     host.assert_silent();
 }
@@ -184,7 +184,7 @@ fn a_close_does_not_wait_for_ever_for_a_peer_that_takes_nothing() {
     let (mut host, link, mut deaf) = with_socket();
     host.send(link, vec![1; 60 << 20]);
     host.peers.close(link);
-    // The other side does not read this. The write fails when that side has closed.
+    // The host does not read this. The write fails once the host has closed the socket.
     while deaf.write_all(&[0; 1 << 16]).is_ok() {}
     let (mut taken, mut buffer) = (0, vec![0; 1 << 20]);
     while let Ok(count @ 1..) = deaf.read(&mut buffer) {

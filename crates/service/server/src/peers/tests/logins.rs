@@ -1,4 +1,4 @@
-//! Links between members that log in, and what strangers get.
+//! Links between members that authenticate, and how unauthenticated peers are treated.
 
 use super::encrypted;
 use super::host::{CHANNEL, Host, PATIENCE, free_address, link, wait_for};
@@ -15,12 +15,12 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
-/// How a member says who it is on the port for elections: here by its number alone.
+/// The opening message on the election port, here only the member's id.
 const OPENING: [u8; 8] = 5_u64.to_be_bytes();
 const NEVER: Option<Channel> = None;
 const ALWAYS: Option<Channel> = Some(CHANNEL);
 
-/// A side that has this password itself; without one it does not log in.
+/// A host that authenticates with `password`, or not at all if it is `None`.
 fn host(password: Option<&str>, required: bool, names_first: Option<Channel>) -> Host {
     Host::start_as(PeerSettings {
         udp: None,
@@ -77,7 +77,7 @@ fn logins_go_through_tls() {
     exchange(link(member(NEVER), member(NEVER)));
 }
 
-/// The first frame comes through before the login, and all others behind it.
+/// The first frame is sent before authentication, and all others after it.
 fn says_who_it_is(mut dialler: Host, mut listener: Host) {
     let address = free_address();
     listener.listen(&[&address]);
@@ -87,7 +87,7 @@ fn says_who_it_is(mut dialler: Host, mut listener: Host) {
         assert_eq!(dialler.up(), id);
         dialler.send_now(id, OPENING.to_vec());
         if ends {
-            dialler.peers.close(id); // the other side hears of it all the same
+            dialler.peers.close(id); // the peer still gets the link
         } else {
             dialler.send_now(id, pattern(0, 100));
         }
@@ -162,7 +162,7 @@ fn who_does_not_log_in_is_refused_and_the_member_does_not_hear_of_it() {
         if said.len() < magic.len() {
             stranger.shutdown(std::net::Shutdown::Write).unwrap();
         }
-        // A farewell at the most, and the end, which may be a reset.
+        // At most a rejection message, then the end of the stream, which may be a reset.
         let mut farewell = Vec::new();
         let _ = stranger.read_to_end(&mut farewell);
         assert!(farewell.len() <= 16, "{farewell:?}");

@@ -32,7 +32,7 @@ fn the_first_of_several_addresses_that_answers_counts() {
     let somewhere = somebody.local_addr().unwrap().to_string();
     host.dial(LINK, &["nobody.invalid:1", &nobody, &somewhere]);
     assert_eq!(host.up(), LINK);
-    // A name stands for several, too: nothing listens on its IPv6 side.
+    // A name can resolve to several addresses too: nothing listens on its IPv6 address.
     let local = TcpListener::bind(("127.0.0.1", 0)).unwrap();
     let name = format!("localhost:{}", local.local_addr().unwrap().port());
     host.dial(LinkId(2), &[&name]);
@@ -56,7 +56,7 @@ fn a_server_without_udp_refuses_a_port_for_datagrams_with_the_reason() {
     assert_eq!((channel, &*reason), (datagrams, Channel::NO_DATAGRAMS));
 }
 
-/// A port where connections are not answered: its queue is full.
+/// A port that does not answer connection attempts, because its backlog is full.
 fn mute() -> (TcpListener, Vec<TcpStream>) {
     let address: SocketAddr = free_address().parse().unwrap();
     let listener = bind_to(address, 0, false).unwrap();
@@ -83,7 +83,7 @@ fn a_dial_that_is_closed_is_not_heard_of_again() {
     host.dial(LINK, &[&listener.local_addr().unwrap().to_string()]);
     host.peers.close(LINK);
     host.assert_silent();
-    // The same is true of a link that was up already, and the other side sees its end.
+    // The same holds for a link that was already up, and the peer sees it close.
     let somebody = TcpListener::bind(free_address()).unwrap();
     host.dial(LINK, &[&somebody.local_addr().unwrap().to_string()]);
     let (mut socket, _) = somebody.accept().unwrap();
@@ -119,7 +119,7 @@ fn a_name_of_nobody_cannot_be_listened_to() {
     host.listen(&["nobody.invalid:2888"]);
     let Input::ListenFailed { reason, .. } = host.next() else { panic!("it listens") };
     assert!(reason.starts_with("nobody.invalid:2888: "), "{reason}");
-    // If one of several addresses can be opened, that is enough.
+    // It is enough if one of several addresses can be bound.
     let address = free_address();
     host.listen(&["nobody.invalid:2888", &address]);
     wait_for(&address);
@@ -183,8 +183,8 @@ fn a_port_that_is_given_up_tells_nothing_any_more() {
     wait_for(&address);
     let accepted = host.up();
     host.down(accepted);
-    // The member does not hear of this connection, whether it was accepted already or still waits
-    // for that.
+    // The member is not notified of this connection, whether it was already accepted or is still in
+    // the backlog.
     let mut early = TcpStream::connect(&address).unwrap();
     host.wait();
     host.peers.unlisten(CHANNEL);

@@ -1,4 +1,4 @@
-//! Ensembles over Totem: what members tell of their ring, and its datagrams by UDP.
+//! Ensembles over Totem: the ring metrics that members report, and the UDP transport.
 
 use super::{Client, Ensemble, PATIENCE, QUORUM, Server, metric, options};
 use keyring::Keyring;
@@ -9,14 +9,15 @@ use std::time::{Duration, Instant};
 const TOTEM: (&str, &str) = ("engine", "totem");
 const UDP: (&str, &str) = ("quorate.totem.transport", "udp");
 
-/// Every member has clients' writes of its own, and counts what happens to the token.
+/// Every member proposes its own clients' writes, and counts token events.
 #[test]
 fn over_totem_every_member_tells_of_its_ring() {
     let ensemble = Ensemble::start(&[TOTEM]);
     let (leader, [one, _]) = ensemble.await_all();
     let mut client = Client::open(ensemble.members[one].address);
     assert_eq!(client.create("/a", b"one"), 0);
-    // Beside the session and the node, up to three members have proposed the record of settings.
+    // In addition to the session and the znode, up to three members have proposed the settings
+    // record.
     let await_commits = |index, name| {
         let until = Instant::now() + PATIENCE;
         loop {
@@ -122,8 +123,8 @@ fn garbage_and_other_keys_are_counted_and_keys_change_without_a_restart() {
 }
 
 impl Ensemble {
-    /// Waits until all three serve in one ring. While smaller rings merge, each member may be seen
-    /// serving although one of them is about to be left out for a moment.
+    /// Waits until all three members serve in one ring. While smaller rings merge, every member may
+    /// appear to be serving although one is about to be excluded briefly.
     fn await_whole_ring(&self) {
         let until = Instant::now() + PATIENCE;
         while !self.ask(self.await_all().0, b"mntr").contains("zk_synced_followers\t2\n") {
@@ -132,14 +133,14 @@ impl Ensemble {
         self.await_all();
     }
 
-    /// Creates a node at one member, and reads it at the next.
+    /// Creates a znode on one member, and reads it on the next.
     fn write(&self, index: usize, path: &str, data: &[u8]) {
         assert_eq!(Client::open(self.members[index].address).create(path, data), 0);
         let read = Client::open(self.members[(index + 1) % 3].address).get(path, false);
         assert!(read.is_ok_and(|read| read == data), "{path} differs");
     }
 
-    /// Waits until a member's ring has counted at least so many, and returns how many.
+    /// Waits until a member's ring counter `name` reaches `least`, and returns its value.
     fn await_count(&self, index: usize, name: &str, least: u64) -> u64 {
         let (name, until) = (format!("zk_ring_{name}"), Instant::now() + PATIENCE);
         loop {
