@@ -1,9 +1,11 @@
-//! What ports carry on this machine: `cargo run --release -p datagrams --example measure_datagrams`.
+//! Measures the throughput and latency of ports on this machine: `cargo run --release -p datagrams
+//! --example measure_datagrams`.
 //!
-//! Members on loopback, with a thread each, pass a token round. Whoever has it first sends a burst
-//! of datagrams to all others. Then the token goes round alone: that is what a single message waits
-//! for. The work is that of all members together, as Linux counts it: others on the machine do not
-//! matter.
+//! Members on loopback, one thread each, pass a token around a ring. In the throughput test, the
+//! token holder sends a burst of datagrams to all other members before it passes the token on. In
+//! the latency test only the token circulates; a single message has to wait for such a rotation.
+//! "Work" is the CPU time of all members together, as reported by Linux, so other load on the
+//! machine does not affect it.
 
 #![allow(clippy::unwrap_used, reason = "what is missing ends it")]
 
@@ -15,9 +17,9 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// How long each measurement takes.
+/// Duration of each measurement.
 const TIME: Duration = Duration::from_secs(1);
-/// What a member sends when it has the token, in bytes.
+/// Bytes that a member sends each time it holds the token.
 const BURST: usize = 512 << 10;
 
 fn main() {
@@ -42,7 +44,8 @@ fn main() {
     }
 }
 
-/// Returns how many datagrams each member sent to all others, in sum, and the rounds of the token.
+/// Returns the total number of datagrams that members sent to the group, and the number of token
+/// rotations.
 fn ring(members: u64, keys: &Keyring, length: usize) -> (u64, u64) {
     let end = Instant::now() + TIME;
     let threads: Vec<_> = (1..=members)
@@ -57,7 +60,7 @@ fn ring(members: u64, keys: &Keyring, length: usize) -> (u64, u64) {
     (came / (members - 1), tokens / members)
 }
 
-/// Returns how many datagrams came, and how many tokens.
+/// Runs one member. Returns the number of datagrams and of tokens that it received.
 fn take_part(
     mut port: Port,
     mut has_token: bool,
@@ -86,7 +89,7 @@ fn take_part(
             match event {
                 Event::Received { message, .. } if message == "token" => has_token = true,
                 Event::Received { .. } => came += 1,
-                // A member ends as soon as it has passed the last token on.
+                // A member exits as soon as it has forwarded the last token.
                 Event::Closed(_) => {}
                 Event::Unreachable(..) => panic!("{event:?}"),
             }

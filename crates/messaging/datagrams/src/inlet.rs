@@ -1,8 +1,8 @@
-//! Where datagrams arrive.
+//! The receive path.
 //!
-//! The system puts them into a buffer that is always the same, so that it stays in the processor's
-//! cache, and they are opened there. What they say is then copied once, into memory of its own
-//! length.
+//! The kernel writes every datagram into the same buffer, which therefore stays in the CPU cache,
+//! and the datagram is verified and decrypted in place. The payload is then copied once, into an
+//! allocation of the exact size.
 
 use crate::port::{Event, Figures};
 use bytes::Bytes;
@@ -11,13 +11,13 @@ use quinn_udp::{RecvMeta, UdpSocketState};
 use std::io::{self, ErrorKind, IoSliceMut};
 use std::net::UdpSocket;
 
-/// A socket, and the buffer for what arrives there.
+/// A socket and its receive buffer.
 #[derive(Debug)]
 pub(crate) struct Inlet {
     pub(crate) socket: UdpSocket,
     pub(crate) system: UdpSocketState,
     buffer: Box<[u8]>,
-    /// What was found in the buffer.
+    /// The valid messages found in the buffer.
     opened: Vec<Opened>,
 }
 
@@ -27,8 +27,8 @@ impl Inlet {
         Ok(Inlet { socket, system, buffer: vec![0; DATAGRAM_MAX].into(), opened: Vec::new() })
     }
 
-    /// Takes in what has come, in order. Returns whether that was all: there is a bound, so that
-    /// the host comes to its answers.
+    /// Reads pending datagrams in order. Returns whether the socket was drained: each call reads a
+    /// limited amount, so that the host has time to respond.
     pub(crate) fn read(
         &mut self,
         guard: &mut Guard,
@@ -43,7 +43,7 @@ impl Inlet {
                 Ok(_) => {}
                 Err(error) if error.kind() == ErrorKind::WouldBlock => return true,
                 Err(_) => {
-                    // The network has gone, or memory is short. The next turn tries again.
+                    // The network is down or memory is low. The next call retries.
                     figures.unheard += 1;
                     return true;
                 }
@@ -65,7 +65,8 @@ impl Inlet {
         false
     }
 
-    /// Opens what lies in the buffer. The system may have joined several datagrams of one length.
+    /// Verifies and decrypts the datagrams in the buffer. The kernel may have coalesced several
+    /// datagrams of equal length (GRO).
     fn open(&mut self, length: usize, each: usize, guard: &mut Guard) {
         let mut begin = 0;
         while begin < length {
@@ -79,8 +80,8 @@ impl Inlet {
     }
 }
 
-/// Room for the longest datagram, or several that the system has joined.
+/// Buffer size: fits the longest datagram, or several that the kernel has coalesced.
 const DATAGRAM_MAX: usize = 1 << 16;
-/// What is taken in at once, in bytes and in system calls.
+/// Upper limits of one `read` call, in bytes and in system calls.
 const TURN_MAX_BYTES: usize = 256 << 10;
 const TURN_MAX: usize = 256;

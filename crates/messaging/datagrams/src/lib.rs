@@ -1,7 +1,7 @@
-//! Carries the datagrams of one member of a group: messages to all, and a token to one.
+//! UDP transport for one member of a group: sends messages to all members and the token to one.
 //!
-//! A [`Port`] owns the sockets, and a guard (crate `sealing`) that keeps strangers and repetitions
-//! away. It needs no thread and no runtime of its own. Its host drives it:
+//! A [`Port`] owns the sockets, and a guard (crate `keyring`) that drops foreign and replayed
+//! datagrams. The host drives the port in a loop:
 //!
 //! ```text
 //! loop {
@@ -10,17 +10,23 @@
 //!     for event in events.drain(..) { ... }   // the core answers by port.send_all and port.send
 //! }
 //! ```
-//! Another thread ends the sleep by a [`Waker`]. A host with a loop of its own watches the port's
-//! descriptor ([`AsFd`](std::os::fd::AsFd)) instead, and calls `wait` with a time that has passed
-//! when it is readable, and every [`Options::probe_every`].
+//! Another thread can interrupt the wait with a [`Waker`]. A host with its own event loop polls the
+//! port's descriptor ([`AsFd`](std::os::fd::AsFd)) instead, and calls `wait` with an expired
+//! deadline whenever the descriptor is readable, and once every [`Options::probe_every`].
 //!
-//! Datagrams may be lost, as in any network: when a buffer is full, or a member is away. The
-//! protocol above repeats them. Those that arrive come once, and from each member in the order in
-//! which it sent them, unless the network between them reorders.
+//! Datagrams may be lost, for example when a buffer is full or a member is down. The protocol above
+//! retransmits them. Each datagram is delivered at most once, and in the sender's order unless the
+//! network reorders it.
 //!
-//! **A crash is noticed at once.** The host of a killed process answers its datagrams by ICMP. The
-//! system reports that on connected sockets only, so each member has a socket of its own here, and
-//! gets an empty datagram when there is nothing else to send to it.
+//! **Crashes are detected immediately.** When a process has been killed, its machine responds to
+//! datagrams with ICMP "port unreachable". The kernel reports this only on connected sockets, so
+//! the port keeps one socket per member, and sends an empty datagram to a member when there is no
+//! other traffic for it.
+//!
+//! # Invariants
+//! - A port needs no thread or async runtime of its own.
+//! - A token is never sent before the messages that were queued ahead of it.
+//! - A port stays usable after an error.
 
 mod inlet;
 mod link;

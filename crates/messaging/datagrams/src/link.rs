@@ -1,4 +1,4 @@
-//! The way to one member, or to the whole group: a connected socket, and what is wrong with it.
+//! The send path to one member or to the whole group: a connected socket and its error state.
 
 use crate::outbox::Run;
 use crate::port::Figures;
@@ -12,16 +12,16 @@ use std::net::{SocketAddr, UdpSocket};
 #[derive(Debug)]
 pub(crate) struct Link {
     pub(crate) to: SocketAddr,
-    /// `None` while the network has no way there.
+    /// `None` while there is no route to the address.
     socket: Option<UdpSocket>,
-    /// Datagrams up to this length go out several at a time. Longer ones did not: they exceed what
-    /// the network takes in one piece.
+    /// Datagrams up to this length are sent in batches (GSO). Batching failed for longer ones,
+    /// because they exceed the MTU.
     joined_max: usize,
     /// Whether something was sent since the last probe.
     is_used: bool,
-    /// What is wrong, if nobody has been told yet.
+    /// An error that has not been reported yet.
     trouble: Option<io::Error>,
-    /// Whether somebody has been told, and the member was not heard since.
+    /// Whether an error was reported and nothing has been received from the member since.
     is_told: bool,
 }
 
@@ -38,7 +38,7 @@ impl Link {
         self.socket.as_ref()
     }
 
-    /// Tries again to get a socket, if there is none. Returns whether there is a new one.
+    /// Retries creating the socket if there is none. Returns whether a new socket was created.
     pub(crate) fn reconnect(&mut self, from: SocketAddr) -> bool {
         if self.socket.is_none() {
             self.socket = sockets::connected(from, self.to).ok();
@@ -47,8 +47,8 @@ impl Link {
         false
     }
 
-    /// Sends datagrams, by one system call if the network can cut them apart. What cannot be sent
-    /// is counted, and lost.
+    /// Sends a run of datagrams, in one system call if segmentation offload works. Datagrams that
+    /// cannot be sent are counted and dropped.
     pub(crate) fn send(
         &mut self,
         bytes: &[u8],
@@ -61,7 +61,7 @@ impl Link {
         if run.each < rest.len() && run.each <= self.joined_max {
             match self.send_joined(rest, run.each, system) {
                 Ok(()) => rest = &[],
-                // The network takes each alone, here or further on.
+                // Datagrams of this length must be sent individually, from now on too.
                 Err(error) if is_about_length(&error) => self.joined_max = run.each - 1,
                 Err(error) => {
                     self.note(error);
@@ -72,7 +72,7 @@ impl Link {
         }
         let alone = rest.len().div_ceil(run.each);
         let sent = rest.chunks(run.each).take_while(|datagram| {
-            // After one that fails the others would only make this member wait.
+            // Stop at the first failure: further attempts would only block this member.
             self.send_one(datagram)
         });
         let sent = sent.count();
@@ -81,8 +81,8 @@ impl Link {
         figures.unsent += (alone - sent) as u64;
     }
 
-    /// Sends an empty datagram if there was nothing else to send: a host without the member's
-    /// process answers that its port is closed.
+    /// Sends an empty datagram if the link was idle. If the member's process has died, its machine
+    /// responds that the port is closed.
     pub(crate) fn probe(&mut self) {
         if !std::mem::take(&mut self.is_used) {
             self.send_one(&[]);
@@ -110,8 +110,8 @@ impl Link {
         self.attempt(|socket| system.try_send(socket.into(), &transmit))
     }
 
-    /// Sends, and does so again after an error: that may have been the answer to an earlier
-    /// datagram, and then this one has not been sent.
+    /// Sends, and retries once after an error. The error may belong to an earlier datagram, in
+    /// which case the current one was not sent.
     fn attempt(&mut self, send: impl Fn(&UdpSocket) -> io::Result<()>) -> io::Result<()> {
         let Some(socket) = &self.socket else { return Err(ErrorKind::NotConnected.into()) };
         let Err(error) = send(socket) else { return Ok(()) };
@@ -125,7 +125,7 @@ impl Link {
         again
     }
 
-    /// Takes an error that the system has for this link.
+    /// Fetches the socket's pending error, if any.
     pub(crate) fn take_error(&mut self) {
         let error = self.socket.as_ref().and_then(|socket| socket.take_error().ok().flatten());
         error.into_iter().for_each(|error| self.note(error));
@@ -135,14 +135,14 @@ impl Link {
         if !is_news(&error) {
             return;
         }
-        // The network may be another one when it works again.
+        // The MTU may be different when the network recovers.
         self.joined_max = usize::MAX;
         if !self.is_told {
             self.trouble = Some(error);
         }
     }
 
-    /// The member was heard: what goes wrong from now on is news.
+    /// Records that a datagram was received from the member, so the next error is reported again.
     pub(crate) fn heard(&mut self) {
         self.is_told = false;
     }
@@ -151,7 +151,7 @@ impl Link {
         self.trouble.is_some()
     }
 
-    /// What is wrong, once.
+    /// Returns the pending error, only once.
     pub(crate) fn tell(&mut self) -> Option<io::Error> {
         let trouble = self.trouble.take();
         self.is_told |= trouble.is_some();
@@ -159,7 +159,7 @@ impl Link {
     }
 }
 
-/// Whether an error says something about the member or the way to it, and not about one datagram.
+/// Whether an error concerns the member or the route to it, rather than a single datagram.
 fn is_news(error: &io::Error) -> bool {
     let is_about_one = matches!(
         Errno::from_io_error(error),
@@ -168,7 +168,8 @@ fn is_news(error: &io::Error) -> bool {
     !is_about_one && error.kind() != ErrorKind::NotConnected
 }
 
-/// Whether several datagrams are too long for the network or its driver, if they go out together.
+/// Whether an error means that the datagrams are too long for the network or its driver to send as
+/// a batch.
 fn is_about_length(error: &io::Error) -> bool {
     matches!(Errno::from_io_error(error), Some(Errno::MSGSIZE | Errno::INVAL | Errno::IO))
 }

@@ -1,4 +1,4 @@
-//! What a port is told when it opens.
+//! Options for opening a port.
 
 use base::NodeId;
 use keyring::Keyring;
@@ -6,53 +6,55 @@ use std::collections::BTreeMap;
 use std::net::{SocketAddr, SocketAddrV4};
 use std::time::Duration;
 
-/// What a port needs to know. [`Options::new`] has defaults for all that can have one.
+/// Configuration of a port. [`Options::new`] fills in defaults where possible.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// This member.
+    /// This member's ID.
     pub me: NodeId,
-    /// Grows with each start of this member. Others drop what comes from an earlier start.
+    /// Must increase with each start of this member. Peers drop datagrams from earlier
+    /// incarnations.
     pub incarnation: u64,
-    /// The group's name. Members of other groups are not heard, also if they use the same
+    /// The group's name. Datagrams from other groups are dropped, even if they use the same
     /// addresses.
     pub group: String,
-    /// Where this member hears others. Port 0 takes any. A fixed one should lie below 32768: from
-    /// there on the system gives ports to whoever asks, so it may be taken when the member starts.
+    /// The address to listen on. Port 0 picks a free port. A fixed port should be below 32768:
+    /// higher ports are in the ephemeral range and may be in use when the member starts.
     pub bind: SocketAddr,
-    /// Where the members hear; this one may be among them. [`Port::set_members`] changes it.
+    /// The members' listen addresses, optionally including this member. [`Port::set_members`]
+    /// changes them.
     ///
     /// [`Port::set_members`]: crate::Port::set_members
     pub members: BTreeMap<NodeId, SocketAddr>,
-    /// How a datagram gets to all.
+    /// How a datagram is sent to all members.
     pub reach: Reach,
-    /// The keys that the members share. Without any, datagrams are plain.
+    /// The members' shared keys. With no keys, datagrams are not encrypted.
     pub keys: Keyring,
-    /// How soon a crash of a member is noticed to which nothing is sent.
+    /// Interval between probes of an idle link. It bounds the time to detect that member's crash.
     pub probe_every: Duration,
 }
 
-/// How a datagram gets to all members. What is for one alone always goes straight to it.
+/// How a datagram is sent to all members. A datagram for a single member always uses unicast.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Reach {
-    /// By a copy for each member. This works in every network.
+    /// Unicast, with one copy per member. Works in every network.
     #[default]
     Each,
-    /// By one copy, which the network spreads. Its switches must allow that.
+    /// IP multicast, with a single copy. The network's switches must allow it.
     Multicast {
-        /// The group's address and port. The port must not be one at which a member hears.
+        /// The multicast address and port. The port must differ from every member's listen port.
         group: SocketAddr,
-        /// The name of the network interface, such as `eth0`. `None` leaves it to the system.
+        /// The name of the network interface, such as `eth0`. With `None` the kernel chooses.
         interface: Option<String>,
-        /// Routers that the datagram may pass, plus one.
+        /// The TTL or hop limit: the number of routers that a datagram may cross, plus one.
         hops: u32,
     },
-    /// By one copy to the broadcast address of the local network. The port must not be one at which
-    /// a member hears.
+    /// A single copy to the broadcast address of the local network. The port must differ from every
+    /// member's listen port.
     Broadcast(SocketAddrV4),
 }
 
 impl Reach {
-    /// The address at which all members hear, if there is one.
+    /// The multicast or broadcast address that all members listen on, if any.
     #[must_use]
     pub fn group(&self) -> Option<SocketAddr> {
         match self {
@@ -64,7 +66,7 @@ impl Reach {
 }
 
 impl Options {
-    /// A member without others, which reaches each by a copy of its own, and has no keys.
+    /// Options with no peers, unicast delivery and no keys.
     #[must_use]
     pub fn new(me: NodeId, incarnation: u64, bind: SocketAddr) -> Options {
         Options {

@@ -1,9 +1,9 @@
-//! Sealed datagrams that wait to be sent, and which of them can go together.
+//! The queue of encoded datagrams waiting to be sent, and how they are batched.
 
 use base::NodeId;
 use std::ops::Range;
 
-/// Datagrams, one behind the other in the order in which they were sealed.
+/// Datagrams stored contiguously, in the order in which they were encoded.
 #[derive(Debug, Default)]
 pub(crate) struct Outbox {
     pub(crate) bytes: Vec<u8>,
@@ -13,28 +13,28 @@ pub(crate) struct Outbox {
 #[derive(Clone, Copy, Debug)]
 struct Datagram {
     to: To,
-    /// It begins where the one before ends.
+    /// End offset. The datagram starts where the previous one ends.
     end: usize,
 }
 
-/// Who gets a datagram.
+/// The recipient of a datagram.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum To {
     All,
     One(NodeId),
 }
 
-/// Datagrams that can go out by one system call: all have the same length, but for the last one,
-/// which may be shorter.
+/// Datagrams that can be sent in one system call: all have the same length, except that the last
+/// may be shorter.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Run {
     pub(crate) bytes: Range<usize>,
-    /// The length of each, in bytes.
+    /// Length of each datagram, in bytes.
     pub(crate) each: usize,
 }
 
 impl Outbox {
-    /// Takes in the datagram that was just appended to `bytes`.
+    /// Registers the datagram that was just appended to `bytes`.
     pub(crate) fn add(&mut self, to: To) {
         self.datagrams.push(Datagram { to, end: self.bytes.len() });
     }
@@ -48,12 +48,12 @@ impl Outbox {
         self.datagrams.clear();
     }
 
-    /// Whether something waits that is for this member alone.
+    /// Whether a datagram addressed to this member alone is queued.
     pub(crate) fn has_own(&self, member: NodeId) -> bool {
         self.datagrams.iter().any(|datagram| datagram.to == To::One(member))
     }
 
-    /// Those that `is_wanted` chooses, in order.
+    /// Groups the datagrams selected by `is_wanted` into runs, in order.
     pub(crate) fn runs(&self, is_wanted: impl Fn(To) -> bool) -> impl Iterator<Item = Run> {
         let mut rest = self.datagrams.iter();
         let mut begin = 0;
@@ -93,9 +93,9 @@ impl Run {
     }
 }
 
-/// What Linux sends at once (`UDP_MAX_SEGMENTS`).
+/// Most datagrams that Linux sends in one call (`UDP_MAX_SEGMENTS`).
 const RUN_MAX: usize = 64;
-/// Before they are cut apart, the datagrams of a run are one, and no longer than one may be.
+/// Before segmentation a run is a single datagram, so the UDP size limit applies to it.
 pub(crate) const RUN_MAX_BYTES: usize = 65_000;
 
 #[cfg(test)]
@@ -103,8 +103,8 @@ mod tests {
     use super::{Outbox, To};
     use base::NodeId;
 
-    /// The lengths of the datagrams in each run for a member. The outbox has `(member, length)`; 0
-    /// is all.
+    /// Returns the datagram lengths of each run for a member. `datagrams` lists `(recipient,
+    /// length)`; recipient 0 means all members.
     fn runs(datagrams: &[(u64, usize)], member: u64) -> Vec<Vec<usize>> {
         let mut outbox = Outbox::default();
         for (to, length) in datagrams {

@@ -1,4 +1,4 @@
-//! The port of one member: what goes out, what comes in, and who is gone.
+//! The port of one member: sending, receiving and crash detection.
 
 use crate::inlet::Inlet;
 use crate::link::Link;
@@ -26,7 +26,7 @@ pub struct Port {
     links: BTreeMap<NodeId, Link>,
     inlet: Inlet,
     group: Option<Group>,
-    /// Watches all sockets, and the waker.
+    /// The epoll instance for all sockets and the waker.
     watch: OwnedFd,
     waker: Waker,
     probe_every: Duration,
@@ -34,46 +34,46 @@ pub struct Port {
     figures: Figures,
 }
 
-/// The way to all members at once.
+/// The multicast or broadcast sockets.
 #[derive(Debug)]
 struct Group {
     link: Link,
     inlet: Inlet,
-    /// What came for this member alone, until everything is there that was sent to all before it.
+    /// Unicast events, held back until the group datagrams sent before them have been read.
     held: Vec<Event>,
 }
 
-/// What has happened at a port.
+/// An event reported by a port.
 #[derive(Debug)]
 pub enum Event {
-    /// A member has sent a message. It shares memory with those that came about the same time: copy
-    /// it to keep it for long.
+    /// A message from a member. It shares an allocation with messages received at about the same
+    /// time, so copy it if you keep it for long.
     Received {
         /// The sender.
         from: NodeId,
-        /// What it has sent.
+        /// The payload.
         message: Bytes,
     },
-    /// No process hears at the port of this member: it has crashed, or not started yet. What it had
-    /// sent before comes first. This is said again only after the member was heard.
+    /// No process listens on this member's port: it has crashed or has not started yet. Its earlier
+    /// messages are reported first. The event repeats only after another message from the member.
     Closed(NodeId),
-    /// Datagrams do not get to this member, or with `None` to the group, and why. This is said
-    /// again only after it was heard.
+    /// Datagrams cannot reach this member (or the group, if `None`), with the cause. The event
+    /// repeats only after another message from that destination.
     Unreachable(Option<NodeId>, io::Error),
 }
 
-/// What a port has counted.
+/// A port's counters.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Figures {
-    /// Datagrams that have left. One for all members counts for each copy.
+    /// Datagrams sent. With unicast, each copy of a datagram for all members counts.
     pub sent: u64,
-    /// Datagrams that the system did not take.
+    /// Datagrams that the kernel did not accept.
     pub unsent: u64,
-    /// Messages that came from other members.
+    /// Messages received from other members.
     pub received: u64,
-    /// Times when the system could not say what has come.
+    /// Receive calls that failed.
     pub unheard: u64,
-    /// Datagrams that came and were dropped.
+    /// Datagrams that were received and dropped.
     pub refused: Refused,
 }
 
@@ -85,8 +85,8 @@ impl Port {
     /// Opens the port of a member.
     ///
     /// # Errors
-    /// If its address, the group's or the interface cannot be used. A member that cannot be reached
-    /// is no error: an event says so.
+    /// If the bind address, the group address or the interface cannot be used. An unreachable
+    /// member is not an error; it is reported as an event.
     pub fn open(options: Options) -> io::Result<Port> {
         let mut salt = [0; 8];
         getrandom::fill(&mut salt).map_err(io::Error::other)?;
@@ -124,13 +124,13 @@ impl Port {
         Ok(port)
     }
 
-    /// Where this member hears.
+    /// The address this member listens on.
     #[must_use]
     pub fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// Replaces the members' addresses. Those that stay lose nothing.
+    /// Replaces the members' addresses. Links to unchanged members are kept.
     pub fn set_members(&mut self, members: &BTreeMap<NodeId, SocketAddr>) {
         self.flush();
         self.links.retain(|member, link| members.get(member) == Some(&link.to));
@@ -144,22 +144,22 @@ impl Port {
         self.announce();
     }
 
-    /// Sends a message to all other members, as one datagram. The parts are put together.
+    /// Sends a message to all other members as one datagram, concatenating the parts.
     ///
-    /// It leaves with the next [`Port::flush`] or [`Port::wait`], or when enough has come together
-    /// for one system call.
+    /// The datagram is sent by the next [`Port::flush`] or [`Port::wait`], or as soon as enough
+    /// data is queued to fill one system call.
     ///
     /// # Errors
-    /// If it is longer than [`MESSAGE_MAX`].
+    /// If the message is longer than [`MESSAGE_MAX`].
     pub fn send_all(&mut self, parts: &[&[u8]]) -> Result<(), TooLong> {
         self.seal(To::All, parts)
     }
 
-    /// Sends a message to one member, like [`Port::send_all`]. Nothing is sent if it is not in the
-    /// list.
+    /// Sends a message to one member, like [`Port::send_all`]. Nothing is sent if the recipient is
+    /// not in the member list.
     ///
     /// # Errors
-    /// If it is longer than [`MESSAGE_MAX`].
+    /// If the message is longer than [`MESSAGE_MAX`].
     pub fn send(&mut self, to: NodeId, parts: &[&[u8]]) -> Result<(), TooLong> {
         self.seal(To::One(to), parts)
     }
@@ -169,7 +169,7 @@ impl Port {
         if length > MESSAGE_MAX {
             return Err(TooLong);
         }
-        // Others can begin with what is there, and it is still in the processor's cache.
+        // Flush early: peers can start on the queued data, and it is still in the CPU cache.
         if self.outbox.bytes.len() + length + OVERHEAD_MAX > RUN_MAX_BYTES {
             self.flush();
         }
@@ -178,7 +178,7 @@ impl Port {
         Ok(())
     }
 
-    /// Sends all that waits.
+    /// Sends all queued datagrams.
     pub fn flush(&mut self) {
         if self.outbox.is_empty() {
             return;
@@ -189,8 +189,8 @@ impl Port {
                 link.send(&outbox.bytes, &run, &inlet.system, figures);
             }
         }
-        // The member with the token is last. It goes on at once, and the others should have heard
-        // by then what was sent before: they would ask for it again.
+        // Send to the token's recipient last. It forwards the token immediately, and by then the
+        // other members should have the earlier messages, or they would request retransmission.
         for is_last in [false, true] {
             for (member, link) in &mut *links {
                 if outbox.has_own(*member) != is_last {
@@ -206,8 +206,8 @@ impl Port {
         self.announce();
     }
 
-    /// Sends what waits, and sleeps until something has come, a [`Waker`] calls, or the deadline
-    /// passes. It may also return for no reason.
+    /// Flushes, then blocks until a datagram arrives, a [`Waker`] fires or the deadline passes.
+    /// Spurious wakeups are possible.
     pub fn wait(&mut self, deadline: Option<Instant>) {
         self.flush();
         loop {
@@ -222,12 +222,11 @@ impl Port {
         }
     }
 
-    /// Waits for the sockets. Returns whether any of them, or the waker, has something. It may
-    /// return too early.
+    /// Polls the sockets and the waker. Returns whether any of them is ready. May return early.
     fn sleep(&mut self, timeout: Duration) -> bool {
         let mut rest = Timespec::try_from(timeout).unwrap_or_default();
         if timeout < MILLISECOND && !timeout.is_zero() {
-            // The call below knows whole milliseconds only, and would sleep for too long.
+            // The epoll call below has millisecond resolution and would sleep too long.
             let _ = poll(&mut [PollFd::new(&self.watch, PollFlags::IN)], Some(&rest));
             rest = Timespec::default();
         }
@@ -248,7 +247,7 @@ impl Port {
         count > 0
     }
 
-    /// Sends an empty datagram to each member to which nothing was sent for a while.
+    /// Sends an empty datagram to each member whose link has been idle since the last probe.
     fn probe(&mut self, now: Instant) {
         if now < self.next_probe {
             return;
@@ -263,16 +262,17 @@ impl Port {
         self.announce();
     }
 
-    /// Appends what has happened since the last call, in order. It does not wait. Returns whether
-    /// that was all: there is a bound to it, and [`Port::wait`] returns at once if there is more.
+    /// Appends the events since the last call, in order, without blocking. Returns whether all were
+    /// read: each call reads a limited amount, and [`Port::wait`] returns immediately if more are
+    /// pending.
     pub fn receive(&mut self, events: &mut Vec<Event>) -> bool {
         let Port { guard, figures, inlet, group, links, .. } = self;
         let begin = events.len();
         let is_all = match group {
             None => inlet.read(guard, figures, events),
             Some(group) => {
-                // A token may overtake the messages that were sent to all before it, since these
-                // arrive at another socket. So that is read later, and comes first.
+                // A token can overtake earlier group messages, because they arrive on a different
+                // socket. So the group socket is read last, and its messages are reported first.
                 let is_all = group.held.is_empty() && inlet.read(guard, figures, &mut group.held);
                 let is_all_of_group = group.inlet.read(guard, figures, events);
                 if events.len() > begin {
@@ -298,7 +298,7 @@ impl Port {
         is_all
     }
 
-    /// Says what is wrong with the ways to others. What came from them before must have been said.
+    /// Reports link errors. Earlier messages from those members must have been reported already.
     fn complain(&mut self, events: &mut Vec<Event>) {
         let group = self.group.iter_mut().map(|group| (None, &mut group.link));
         let links = self.links.iter_mut().map(|(member, link)| (Some(*member), link));
@@ -313,13 +313,14 @@ impl Port {
         }
     }
 
-    /// Has [`Event::Closed`] and [`Event::Unreachable`] said again at the next error, as if all members
-    /// had been heard. It is for hosts that list members under other numbers than their own.
+    /// Re-arms [`Event::Closed`] and [`Event::Unreachable`] for the next error, as if every member
+    /// had just sent a message. Meant for hosts that list members under IDs other than the ones
+    /// those members send with.
     pub fn forget_troubles(&mut self) {
         self.links.values_mut().for_each(Link::heard);
     }
 
-    /// Makes the next wait short if there is something to receive that no socket has any more.
+    /// Wakes the next wait if events are pending that no socket would signal.
     fn announce(&self) {
         let group = self.group.as_ref();
         if group.is_some_and(|group| !group.held.is_empty() || group.link.is_in_trouble())
@@ -329,19 +330,19 @@ impl Port {
         }
     }
 
-    /// Ends the sleep of this port from other threads.
+    /// Returns a handle with which other threads can interrupt this port's wait.
     #[must_use]
     pub fn waker(&self) -> Waker {
         self.waker.clone()
     }
 
-    /// What was counted since the port was opened.
+    /// Returns the counters since the port was opened.
     #[must_use]
     pub fn figures(&self) -> Figures {
         Figures { refused: self.guard.refused(), ..self.figures }
     }
 
-    /// What an operator should change about the system, if there is anything.
+    /// Returns advice for the operator if a kernel setting should be changed.
     #[must_use]
     pub fn warning(&self) -> Option<String> {
         sockets::warning(&self.inlet.socket)
@@ -359,10 +360,11 @@ fn add(watch: &OwnedFd, source: impl AsFd, what: u64) -> io::Result<()> {
     Ok(epoll::add(watch, source, data(what), epoll::EventFlags::IN)?)
 }
 
-/// Watches a link for errors: nothing else comes there. They are reported without being asked for.
+/// Registers a link with epoll, for errors only. Nothing else arrives on that socket, and epoll
+/// reports errors without any event flag.
 fn watch(watch: &OwnedFd, link: &Link) {
     if let Some(socket) = link.socket() {
-        // Without it, errors are still found when something is sent.
+        // If registration fails, errors are still detected on send.
         let _ = epoll::add(watch, socket, data(LINK), epoll::EventFlags::empty());
     }
 }
@@ -375,5 +377,5 @@ const MILLISECOND: Duration = Duration::from_millis(1);
 const WAKER: u64 = 0;
 const INLET: u64 = 1;
 const LINK: u64 = 2;
-/// The longest message, in bytes: what UDP over IPv4 can carry, less what the guard adds.
+/// Maximum message length in bytes: the UDP payload limit over IPv4, minus the guard's overhead.
 pub const MESSAGE_MAX: usize = 65_507 - OVERHEAD_MAX;

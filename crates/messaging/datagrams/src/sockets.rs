@@ -8,7 +8,7 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
 use std::time::Duration;
 
-/// A socket at which datagrams arrive.
+/// Creates the socket that receives datagrams.
 pub(crate) fn listener(address: SocketAddr) -> io::Result<UdpSocket> {
     let socket = new(address)?;
     if address.is_ipv6() {
@@ -19,7 +19,7 @@ pub(crate) fn listener(address: SocketAddr) -> io::Result<UdpSocket> {
     Ok(socket.into())
 }
 
-/// A socket for datagrams to one address. It goes out by the address at which this member hears.
+/// Creates a socket connected to one address. Its source IP is this member's listen address.
 pub(crate) fn connected(from: SocketAddr, to: SocketAddr) -> io::Result<UdpSocket> {
     let socket = sender(to)?;
     if from.is_ipv4() == to.is_ipv4() && !from.ip().is_unspecified() {
@@ -29,14 +29,15 @@ pub(crate) fn connected(from: SocketAddr, to: SocketAddr) -> io::Result<UdpSocke
     Ok(socket.into())
 }
 
-/// The two sockets of a group: one hears, one sends. `None` if there is no such group.
+/// Creates the receiving and the sending socket for multicast or broadcast. Returns `None` for
+/// unicast.
 pub(crate) fn group(from: SocketAddr, reach: &Reach) -> io::Result<Option<(UdpSocket, UdpSocket)>> {
     let Some(address) = reach.group() else { return Ok(None) };
     let (inlet, outlet) = (new(address)?, sender(address)?);
     // Several members of a group may be on one host.
     inlet.set_reuse_address(true)?;
     hear(&inlet);
-    // At the group's own address: what comes for others at the same port is not heard.
+    // Bind to the group address, to avoid receiving other traffic for the same port.
     inlet.bind(&address.into()).map_err(|error| at(address, &error))?;
     match reach {
         Reach::Multicast { group, interface, hops } => {
@@ -58,8 +59,9 @@ pub(crate) fn group(from: SocketAddr, reach: &Reach) -> io::Result<Option<(UdpSo
     Ok(Some((inlet.into(), outlet.into())))
 }
 
-/// Has one socket hear a group at an interface, and the other one send to it there. What other
-/// programs have joined at other interfaces is not heard. Members on the same host hear each other.
+/// Joins `inlet` to a multicast group on an interface, and makes `outlet` send through that
+/// interface. Groups that other programs joined on other interfaces are not received. Multicast
+/// loopback is on, so members on the same host reach each other.
 fn join(inlet: &Socket, outlet: &Socket, group: IpAddr, index: u32, hops: u32) -> io::Result<()> {
     match group {
         IpAddr::V4(group) => {
@@ -84,9 +86,9 @@ fn join(inlet: &Socket, outlet: &Socket, group: IpAddr, index: u32, hops: u32) -
     }
 }
 
-/// What an operator should know of a socket's buffer.
+/// Returns a warning for the operator if the socket's receive buffer is too small.
 pub(crate) fn warning(socket: &UdpSocket) -> Option<String> {
-    // The system reports twice what it was asked for, since it needs half for itself.
+    // The kernel reports twice the requested size, because it reserves half for bookkeeping.
     let size = sockopt::socket_recv_buffer_size(socket).ok()? / 2;
     (size < BUFFER_MIN).then(|| {
         format!(
@@ -100,16 +102,16 @@ fn new(address: SocketAddr) -> io::Result<Socket> {
     Socket::new(Domain::for_address(address), Type::DGRAM, Some(Protocol::UDP))
 }
 
-/// A socket that waits for a short time if the network takes no more.
+/// Creates a sending socket that blocks only briefly when its send buffer is full.
 fn sender(to: SocketAddr) -> io::Result<Socket> {
     let socket = new(to)?;
     socket.set_write_timeout(Some(SEND_TIME_MAX))?;
-    let _ = socket.set_send_buffer_size(BUFFER_MIN); // the system's own size works as well
+    let _ = socket.set_send_buffer_size(BUFFER_MIN); // the default size works too
     Ok(socket)
 }
 
 fn hear(socket: &Socket) {
-    // Root may exceed the system's bound. Others get as much as it allows.
+    // Root may exceed the kernel's limit. Other users get the largest size allowed.
     if sockopt::set_socket_recv_buffer_size_force(socket, BUFFER).is_err() {
         let _ = sockopt::set_socket_recv_buffer_size(socket, BUFFER);
     }
@@ -119,11 +121,12 @@ fn at(place: impl std::fmt::Display, error: &io::Error) -> io::Error {
     io::Error::new(error.kind(), format!("{place}: {error}"))
 }
 
-/// What a ring of members can have under way, and some more for one that was asleep for a moment.
+/// Receive buffer size: the data a ring can have in flight, plus headroom for a briefly stalled
+/// member.
 const BUFFER: usize = 8 << 20;
-/// With less, a few datagrams of 64 KiB fill it.
+/// A smaller buffer is filled by a few 64 KiB datagrams.
 const BUFFER_MIN: usize = 1 << 20;
-/// After this time a datagram counts as lost. A network card sends a full buffer in less.
+/// Send timeout, after which a datagram counts as lost. A NIC drains a full buffer in less time.
 const SEND_TIME_MAX: Duration = Duration::from_millis(10);
 
 #[cfg(test)]

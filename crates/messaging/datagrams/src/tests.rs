@@ -1,4 +1,4 @@
-//! Members on loopback.
+//! Tests with members on loopback.
 
 mod spaces;
 
@@ -10,14 +10,14 @@ use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4, UdpSocket};
 use std::time::{Duration, Instant};
 
 const ANY: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
-/// A test that waits for so long has failed.
+/// A test fails if it has to wait this long.
 const PATIENCE: Duration = Duration::from_secs(10);
 
 fn options(id: u64) -> Options {
     Options { keys: Keyring::new(&[[1; 32]]), ..Options::new(NodeId(id), 1, ANY) }
 }
 
-/// Ports that know each other.
+/// Opens ports that have each other in their member lists.
 fn group<const N: usize>(options: [Options; N]) -> [Port; N] {
     let mut ports = options.map(|options| Port::open(options).unwrap());
     let members: BTreeMap<NodeId, SocketAddr> =
@@ -26,7 +26,7 @@ fn group<const N: usize>(options: [Options; N]) -> [Port; N] {
     ports
 }
 
-/// Receives until something has come that is wanted. Returns all that has come.
+/// Receives until an event matches `is_wanted`. Returns all events received.
 fn hear(port: &mut Port, is_wanted: impl Fn(&Event) -> bool) -> Vec<Event> {
     let deadline = Instant::now() + PATIENCE;
     let mut events = Vec::new();
@@ -46,7 +46,7 @@ fn is_closed(id: u64) -> impl Fn(&Event) -> bool {
     move |event| matches!(event, Event::Closed(NodeId(closed)) if *closed == id)
 }
 
-/// The messages, each behind its sender's number.
+/// The messages as text, each prefixed with its sender's ID.
 fn texts(events: &[Event]) -> Vec<String> {
     let text = |event: &Event| match event {
         Event::Received { from, message } => {
@@ -98,7 +98,7 @@ fn a_closed_port_is_noticed_though_nothing_is_sent() {
     let events = hear(&mut one, is_closed(2));
     assert!(is("last words")(&events[0]), "{events:?}");
     assert_eq!(events.len(), 2);
-    // It is said once, until the member is back.
+    // The event is reported only once until the member is back.
     let mut events = Vec::new();
     for _ in 0..3 {
         one.send_all(&[b"hello?"]).unwrap();
@@ -165,7 +165,7 @@ fn strangers_are_counted_and_change_nothing() {
     assert_eq!((refused.foreign, refused.strangers), (3, 1));
 }
 
-/// A port for a group that nobody else has at this moment.
+/// A port number that is currently unused, for a group address.
 fn free_port() -> u16 {
     UdpSocket::bind(ANY).unwrap().local_addr().unwrap().port()
 }

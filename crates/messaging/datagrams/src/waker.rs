@@ -1,4 +1,4 @@
-//! Ends the sleep of a port from another thread.
+//! Interrupts a port's wait from another thread.
 
 use rustix::event::{EventfdFlags, eventfd};
 use std::io;
@@ -6,14 +6,14 @@ use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// Wakes the thread that waits at a port. Clones wake the same one.
+/// Wakes the thread that waits on a port. Clones wake the same port.
 #[derive(Clone, Debug)]
 pub struct Waker(Arc<Bell>);
 
 #[derive(Debug)]
 struct Bell {
     descriptor: OwnedFd,
-    /// Whether it has rung and nobody has heard it: a second ring would only cost a system call.
+    /// Whether a wakeup is pending. Signalling again would only waste a system call.
     is_rung: AtomicBool,
 }
 
@@ -23,19 +23,19 @@ impl Waker {
         Ok(Waker(Arc::new(Bell { descriptor, is_rung: AtomicBool::new(false) })))
     }
 
-    /// Ends the present wait, or else the next one. What this thread did before is then visible to
-    /// the one that waited.
+    /// Interrupts the current wait, or else the next one. The caller's earlier writes are visible
+    /// to the woken thread.
     pub fn wake(&self) {
         if !self.0.is_rung.swap(true, Ordering::AcqRel) {
-            // It fails only if the counter is full, and then the port wakes anyway.
+            // The write fails only if the counter is full, and then the port wakes anyway.
             let _ = rustix::io::write(&self.0.descriptor, &1_u64.to_ne_bytes());
         }
     }
 
-    /// Takes note of a ring.
+    /// Consumes a pending wakeup.
     pub(crate) fn hear(&self) {
         let _ = rustix::io::read(&self.0.descriptor, &mut [0; 8]);
-        // After the read: a ring between the two is heard now, and needs no second one.
+        // Clear the flag after the read: a wakeup between the two steps is covered by this one.
         self.0.is_rung.swap(false, Ordering::AcqRel);
     }
 }

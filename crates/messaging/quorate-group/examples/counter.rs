@@ -1,10 +1,11 @@
-//! A counter that all processes of a group have: `counter ME ADDRESS,ADDRESS,...`, for example
+//! A counter replicated across the processes of a group: `counter ME ADDRESS,ADDRESS,...`, for
+//! example
 //!
 //! ```text
 //! cargo run -p quorate-group --example counter 1 127.0.0.1:7401,127.0.0.1:7402,127.0.0.1:7403
 //! ```
-//! and the same with 2 and 3 in other terminals. Each line of stdin is a number to add. End one of
-//! them, add something, and start it again: it has the sum of the others.
+//! and the same with 2 and 3 in other terminals. Each line of stdin is a number to add. Stop one
+//! process, add a number, and restart the process: it catches up with the others' sum.
 
 use anyhow::{Context, Result, bail};
 use quorate_group::{Event, Group, Guarantee, NodeId, Options};
@@ -12,18 +13,19 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::{io, thread};
 
-/// What everybody has: the sum, behind how many numbers are in it.
+/// The replicated state: how many numbers were added, and their sum.
 type Sum = (u64, i64);
 
 /// The counter of one process.
 ///
-/// All get the same messages in the same order, so all have the same sum without asking anybody. Only
-/// a process that was not there needs more. So in each new ring all tell their sums first, and take
-/// the one with the most numbers. What is added meanwhile waits.
+/// All members receive the same messages in the same order, so they compute the same sum without
+/// further coordination. Only a process that was absent needs state transfer. In each new ring,
+/// every member therefore first sends its sum, and all adopt the sum with the most numbers.
+/// Additions are buffered until then.
 #[derive(Default)]
 struct Counter {
     sum: Sum,
-    /// Members that have not told their sums in this ring.
+    /// Members that have not yet sent their sum in this ring.
     silent: BTreeSet<NodeId>,
     waiting: Vec<i64>,
 }
@@ -47,7 +49,8 @@ impl Counter {
         }
     }
 
-    /// All that go on together have heard the same, so they all do the same here.
+    /// Ends the exchange of sums. Members that stay together have received the same messages, so
+    /// they all reach the same state here.
     fn go_on(&mut self) {
         self.silent.clear();
         println!("{} after {} numbers", self.sum.1, self.sum.0);
@@ -82,14 +85,14 @@ fn main() -> Result<()> {
                 let (count, sum) = counter.sum;
                 group.send(format!("sum {ring} {count} {sum}"), Guarantee::Safe)?;
             }
-            // Those who have not told their sums will not do so any more.
+            // The missing sums will no longer arrive.
             Event::Transitional { .. } if !counter.silent.is_empty() => counter.go_on(),
             Event::Transitional { .. } => {}
             Event::Message { from, message } => {
                 let text = std::str::from_utf8(&message)?;
                 match text.split(' ').collect::<Vec<_>>()[..] {
                     ["add", number] => counter.add(number.parse()?),
-                    // One of an earlier ring came too late for it.
+                    // A sum from an earlier ring is stale and is ignored.
                     ["sum", of, count, sum] if of == ring => {
                         counter.told(from, (count.parse()?, sum.parse()?));
                     }

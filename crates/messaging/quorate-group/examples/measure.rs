@@ -1,9 +1,10 @@
-//! Measures a group of processes: `measure ME ADDRESS,ADDRESS,... SIZE SECONDS [SETTING=VALUE ...]`.
+//! Benchmarks a group of processes: `measure ME ADDRESS,ADDRESS,... SIZE SECONDS [SETTING=VALUE
+//! ...]`.
 //!
-//! Each process is one member, the first address that of member 1. All send messages of SIZE bytes as
-//! quickly as they can, and each counts what it gets. With size 0 they send single messages in turn
-//! instead, and each measures how old they are when they come. `interop/bench/corosync/compare` runs it
-//! beside the same program for corosync.
+//! Each process is one member; the first address belongs to member 1. All members send messages of
+//! SIZE bytes as fast as they can, and each counts the messages it receives. With size 0 they
+//! instead take turns sending single messages, and each measures the delivery latency.
+//! `interop/bench/corosync/compare` runs this program and its equivalent for corosync.
 
 use anyhow::{Context, Result, bail};
 use quorate_group::{Event, Events, Group, Guarantee, NodeId, Options};
@@ -12,10 +13,10 @@ use std::net::SocketAddr;
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// How long a ring of all may take, and how long messages flow before they count.
+/// Time limit for forming the full ring, and the warm-up time before messages are counted.
 const START_MAX: Duration = Duration::from_secs(20);
 const WARM_UP: Duration = Duration::from_millis(500);
-/// The pause before a lone message.
+/// The pause before each message in the latency test.
 const PAUSE: Duration = Duration::from_millis(15);
 
 fn main() -> Result<()> {
@@ -50,29 +51,29 @@ fn main() -> Result<()> {
     } else {
         flood(&group, &mut events, size, time, guarantee)
     }
-    // The others may need this one to the end.
+    // The other members may still need this one to finish their measurement.
     thread::sleep(WARM_UP);
     eprint!("{}", group.status());
     Ok(())
 }
 
-/// Prints how many messages came in a second.
+/// Prints the throughput in messages per second.
 fn flood(group: &Group, events: &mut Events, size: usize, time: Duration, guarantee: Guarantee) {
     let sender = group.clone();
     let message = vec![7; size];
-    // It ends with the process.
+    // The thread runs until the process exits.
     thread::spawn(move || while sender.send(message.clone(), guarantee).is_ok() {});
     let begin = Instant::now() + WARM_UP;
     while events.next_until(begin).is_some() && Instant::now() < begin {}
     let (begin, mut count) = (Instant::now(), 0_u64);
     while begin.elapsed() < time {
-        // The clock is not asked for each message.
+        // Read the clock only once per 100 messages.
         count += events.by_ref().take(100).count() as u64;
     }
     println!("{:.0}", count as f64 / begin.elapsed().as_secs_f64());
 }
 
-/// Prints how old lone messages were, in microseconds: the median.
+/// Prints the median latency of single messages, in microseconds.
 fn lone(
     group: &Group,
     events: &mut Events,
@@ -101,7 +102,7 @@ fn lone(
     Ok(())
 }
 
-/// A time that all processes of a machine share, in nanoseconds.
+/// A clock shared by all processes on the machine, in nanoseconds.
 fn now() -> i64 {
     let time = clock_gettime(ClockId::Monotonic);
     time.tv_sec * 1_000_000_000 + time.tv_nsec

@@ -1,7 +1,8 @@
-//! The thread of a group: it drives the ring and its port, and gives the program what comes out.
+//! The group's thread: drives the ring and its port, and passes the resulting events to the
+//! application.
 //!
-//! Each turn takes what the program wants to send before it looks at what has come, for that may be
-//! the token.
+//! Each iteration collects the application's outgoing messages before it reads the port, because
+//! the token may be waiting there.
 
 use crate::events::{End, Event};
 use crate::group::JoinError;
@@ -18,7 +19,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use totem::{Input, Output, Ring};
 
-/// Everything of a group but the program's side.
+/// The state owned by the group's thread.
 pub(crate) struct Driver {
     pub(crate) shared: Arc<Shared>,
     port: Port,
@@ -26,11 +27,11 @@ pub(crate) struct Driver {
     hold_back: HoldBack,
     numbers: Numbers,
     reporter: Reporter,
-    /// Time 0 of the ring.
+    /// The instant that corresponds to time 0 of the ring.
     origin: Instant,
-    /// What the program is given at the end of this turn.
+    /// Events to pass to the application at the end of this iteration.
     events: Vec<Event>,
-    /// What has come to the port. It is empty between turns, and kept for its memory.
+    /// Events read from the port. Empty between iterations; kept to reuse the allocation.
     came: Vec<datagrams::Event>,
     out: Vec<Output>,
     leaving: Option<Leaving>,
@@ -39,28 +40,28 @@ pub(crate) struct Driver {
     token: Duration,
 }
 
-/// The program wants to leave.
+/// State of a graceful leave requested by the application.
 struct Leaving {
-    /// It does so then in any case.
+    /// Deadline after which the member leaves even without confirmation.
     until: Instant,
-    /// Whether the present ring was asked whether all have everything.
+    /// Whether the current ring was asked to confirm that all members have all messages.
     has_asked: bool,
-    /// Whether it has said so.
+    /// Whether the ring has confirmed it.
     is_heard: bool,
 }
 
-/// How quickly the program reads.
+/// Backpressure state for an application that reads slowly.
 struct Reader {
     unread_max: usize,
     patience: Duration,
-    /// Since when it has more to read than it should.
+    /// Since when the unread events have exceeded the limit.
     late_since: Option<Instant>,
-    /// Rotations of the token when the ring has waited for it last.
+    /// The token rotation in which the ring last waited for the application.
     rotation: u64,
 }
 
 impl Driver {
-    /// Opens all that the thread needs.
+    /// Opens the port and the other resources that the thread needs.
     pub(crate) fn new(options: Options) -> Result<Driver, JoinError> {
         let (config, address) = (options.config()?, options.address()?);
         let numbers = Numbers::take(options.folder.as_deref())?;
@@ -101,7 +102,7 @@ impl Driver {
         Ok(driver)
     }
 
-    /// Goes on until the program leaves.
+    /// Runs until the member leaves the group.
     pub(crate) fn run(mut self) {
         let ending = Ending(Arc::clone(&self.shared));
         let end = loop {
@@ -111,12 +112,12 @@ impl Driver {
         };
         self.handle(Input::Leave);
         self.port.flush();
-        // The port closes first: who hears of the end may open it again.
+        // Close the port first: the application may reopen it as soon as it sees the end.
         drop(self);
         ending.0.incoming.end(end);
     }
 
-    /// Waits for something to do, and does it. Returns the end when it is there.
+    /// Runs one iteration of the event loop. Returns the reason to stop, if there is one.
     fn turn(&mut self) -> Option<End> {
         let deadline = self.ring.deadline().map(|time| self.origin + Duration::from_nanos(time.0));
         let leaves = self.leaving.as_ref().map(|leaving| leaving.until);
@@ -144,7 +145,7 @@ impl Driver {
         }
         let now = Instant::now();
         self.shared.sent(self.ring.backlog());
-        // First the status: who hears of a new ring finds it there.
+        // Update the status first, so that an application that sees a new ring also finds it there.
         if self.reporter.is_due(now) {
             self.report(now);
         }
@@ -156,7 +157,7 @@ impl Driver {
             .or_else(|| self.left(now))
     }
 
-    /// Does what the program wants.
+    /// Executes the application's requests.
     fn obey(&mut self) {
         let Orders { messages, members, is_leaving } = self.shared.orders(self.ring.backlog());
         if let Some(members) = members {
@@ -174,7 +175,7 @@ impl Driver {
         }
     }
 
-    /// Only those may be in a ring with this member whom it can reach.
+    /// Restricts the ring to members whose addresses are known.
     fn allow(&mut self, members: &BTreeMap<NodeId, SocketAddr>) {
         self.handle(Input::Allowed(members.keys().copied().collect()));
     }
@@ -183,7 +184,7 @@ impl Driver {
         Time(u64::try_from(self.origin.elapsed().as_nanos()).unwrap_or(u64::MAX))
     }
 
-    /// Gives the ring an input, and does what it wants. That may lead to more inputs.
+    /// Feeds the ring an input and performs its outputs, which may produce further inputs.
     fn handle(&mut self, input: Input) {
         let mut inputs = VecDeque::from([input]);
         while let Some(input) = inputs.pop_front() {
@@ -197,7 +198,7 @@ impl Driver {
     fn perform(&mut self, output: Output) -> Option<Input> {
         let Driver { hold_back, events, port, .. } = self;
         match output {
-            // Those in the list that are not in the ring drop it.
+            // Listed members that are not in the ring drop the datagram.
             Output::Cast { datagram } | Output::Announce { datagram } => {
                 port.send_all(&[&datagram]).expect(FITS);
             }
@@ -220,7 +221,7 @@ impl Driver {
             Output::Regular { ring, members } => {
                 self.reporter.ring(ring, &members);
                 hold_back.regular(ring, Event::Regular { ring, members }, events);
-                // It has forgotten the question of its members.
+                // A new ring discards pending confirmation requests.
                 self.leaving.iter_mut().for_each(|leaving| leaving.has_asked = false);
             }
             Output::Event(event) => self.reporter.note(&event),
@@ -228,7 +229,8 @@ impl Driver {
         None
     }
 
-    /// Whether the others have everything, or the time is over, so that the program can go.
+    /// Completes a graceful leave once the other members have all messages or the deadline has
+    /// passed.
     fn left(&mut self, now: Instant) -> Option<End> {
         let leaving = self.leaving.as_mut()?;
         if leaving.is_heard {
@@ -244,9 +246,9 @@ impl Driver {
         None
     }
 
-    /// Holds the ring up once in each rotation while the program has too much to read, and gives the
-    /// program up after a while. Without the former its memory would fill, without the latter the
-    /// others would have to wait for ever.
+    /// Applies backpressure: while the application has too many unread events, delays the ring once
+    /// per rotation, and leaves the group if that lasts too long. The delay bounds memory use; the
+    /// time limit keeps one slow reader from stalling the other members indefinitely.
     fn wait_for_reader(&mut self, now: Instant, unread: usize) -> Option<End> {
         let Reader { unread_max, patience, late_since, rotation } = &mut self.reader;
         if unread <= *unread_max {
@@ -259,7 +261,7 @@ impl Driver {
         }
         let rotations = self.ring.figures().rotations;
         if std::mem::replace(rotation, rotations) != rotations {
-            // Not so long that the token counts as lost, or is sent again.
+            // Short enough that the token is not retransmitted or considered lost.
             let until = now + self.token / 10;
             let has_read =
                 |queue: &mut crate::events::Incoming| (queue.unread() <= *unread_max).then_some(());
@@ -274,7 +276,7 @@ impl Driver {
     }
 }
 
-/// Tells the program that nothing more comes, also if the thread panics.
+/// Signals the end of the event stream to the application, even if the thread panics.
 struct Ending(Arc<Shared>);
 
 impl Drop for Ending {

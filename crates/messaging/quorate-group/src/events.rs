@@ -1,4 +1,4 @@
-//! What a program hears of its group, and how it waits for it.
+//! The events that an application receives from its group, and how it waits for them.
 
 use crate::monitor::Monitor;
 use crate::shared::Shared;
@@ -10,80 +10,82 @@ use std::sync::Arc;
 use std::time::Instant;
 use totem::{Delivery, RingId};
 
-/// Something that has happened in a group. All members see the same, in the same order.
+/// An event in a group. All members see the same events in the same order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
-    /// A member has sent a message; this one may have done it.
+    /// A message from a member, possibly this one.
     Message {
         /// The sender.
         from: NodeId,
-        /// What it has sent. Small messages share memory with others that came about the same time:
-        /// copy what you keep for long.
+        /// The payload. Small messages share an allocation with others received at about the same
+        /// time, so copy any that you keep for long.
         message: Bytes,
     },
-    /// Members were lost, or others come, so the ring ends. These of its members go on together. The
-    /// messages that follow, up to the next [`Event::Regular`], may be missing at the others. For a
-    /// safe message that means: these members have it, the others perhaps.
+    /// The ring is ending because members were lost or are joining. The listed members move to the
+    /// next ring together. Other members of the old ring may not have the messages that follow, up
+    /// to the next [`Event::Regular`]. A safe message in that span is guaranteed to be at the
+    /// listed members only.
     Transitional {
         /// The members of the last ring that are also in the next one.
         members: Vec<NodeId>,
     },
-    /// A ring has begun. All messages that follow go to all of its members.
+    /// A new ring has started. All following messages go to all of its members.
     Regular {
-        /// The ring's name. It never comes twice.
+        /// The ring's ID, which is never reused.
         ring: RingId,
         /// Its members, this one included.
         members: Vec<NodeId>,
     },
 }
 
-/// Why there are no more events.
+/// Why the event stream has ended.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum End {
-    /// The program has left the group, and the others have all that it had sent.
+    /// The application left the group, and the other members have all its messages.
     #[error("the group was left")]
     Left,
-    /// The program has left the group, but there was no ring for a while: others may not have its
+    /// The application left the group while no ring was operational, so other members may lack its
     /// last messages.
     #[error("the group was left, and others may lack the last messages")]
     LeftInHaste,
-    /// The program has not read its events for too long, so it was taken out of the group: it would
-    /// have held the others up.
+    /// The application did not read its events for too long, and was removed from the group so that
+    /// it would not stall the other members.
     #[error("events were not read in time, so the group goes on without this member")]
     TooSlow,
-    /// The group cannot go on here.
+    /// This member failed and cannot continue.
     #[error("{0}")]
     Failed(String),
 }
 
-/// The events of a group, in order. As an iterator it blocks, and ends with the membership.
+/// The events of a group, in order. As an iterator it blocks, and ends when the membership ends.
 ///
-/// A program must read them. One that is late slows the whole group down when there are more than
-/// [`Options::unread`](crate::Options::unread) bytes, and is taken out of it after
-/// [`Options::patience`](crate::Options::patience). One that drops this value only sends.
+/// The application must keep reading. With more than [`Options::unread`](crate::Options::unread)
+/// unread bytes it slows down the whole group, and after
+/// [`Options::patience`](crate::Options::patience) it is removed from the group. An application
+/// that only sends can drop this value.
 #[derive(Debug)]
 pub struct Events {
     pub(crate) shared: Arc<Shared>,
-    /// Taken out of the common queue, all at once.
+    /// A batch of events taken from the shared queue.
     pub(crate) taken: VecDeque<Event>,
 }
 
-/// The queue from the group's thread to the program.
+/// The queue from the group's thread to the application.
 #[derive(Debug, Default)]
 pub(crate) struct Incoming {
     events: VecDeque<Event>,
-    /// In bytes.
+    /// Size of `events`, in bytes.
     queued: usize,
-    /// Those that the program has taken, and may not have looked at.
+    /// Size of the batch that the application took last and may not have read yet, in bytes.
     taken: usize,
-    /// Whether nobody will read them.
+    /// Whether the application has dropped its [`Events`].
     is_closed: bool,
     end: Option<End>,
 }
 
 impl Events {
-    /// Waits for the next event, for tasks of any runtime. `None` is the end. It can be dropped at
-    /// any time, and nothing is lost.
+    /// Waits for the next event, on any async runtime. Returns `None` at the end of the stream.
+    /// Cancel safe: dropping the future loses no event.
     pub async fn recv(&mut self) -> Option<Event> {
         let Events { shared, taken } = self;
         if taken.is_empty() {
@@ -92,18 +94,20 @@ impl Events {
         taken.pop_front()
     }
 
-    /// Waits for the next event, until the time has come. `None` may also be the end.
+    /// Waits for the next event until a deadline. Returns `None` on timeout or at the end of the
+    /// stream.
     pub fn next_until(&mut self, until: Instant) -> Option<Event> {
         self.refill(Some(until));
         self.taken.pop_front()
     }
 
-    /// The next event, if there is one. `None` may also be the end.
+    /// Returns the next event without blocking. Returns `None` if there is none yet or the stream
+    /// has ended.
     pub fn try_next(&mut self) -> Option<Event> {
         self.next_until(Instant::now())
     }
 
-    /// Why there will be no more events, once all are read.
+    /// Returns why the stream has ended, once all events have been read.
     #[must_use]
     pub fn end(&self) -> Option<End> {
         if !self.taken.is_empty() {
@@ -141,7 +145,7 @@ impl Drop for Events {
 }
 
 impl Incoming {
-    /// Takes all that is there; `None` if there is nothing yet.
+    /// Takes all queued events. Returns `None` if the caller has to wait.
     fn take(&mut self, taken: &mut VecDeque<Event>) -> Option<()> {
         if self.events.is_empty() {
             self.taken = 0;
@@ -152,7 +156,7 @@ impl Incoming {
         Some(())
     }
 
-    /// In bytes.
+    /// Size of the unread events, in bytes.
     pub(crate) fn unread(&self) -> usize {
         self.queued + self.taken
     }
@@ -178,7 +182,7 @@ impl Monitor<Incoming> {
         self.change(|queue| (_ = queue.end.get_or_insert(end), true));
     }
 
-    /// Waits until the program has left, which it may never do.
+    /// Blocks until the member has left the group, with no timeout.
     pub(crate) fn wait_for_end(&self) -> End {
         let end = self.wait(None, |queue| queue.end.clone());
         end.expect("it has waited without a limit")
@@ -186,7 +190,7 @@ impl Monitor<Incoming> {
 }
 
 impl Event {
-    /// What it takes in memory, in bytes.
+    /// Memory used by the event, in bytes.
     fn size(&self) -> usize {
         let message = match self {
             Event::Message { message, .. } => message.len(),

@@ -1,4 +1,4 @@
-//! The program's side of a group.
+//! The application's handle to a group.
 
 use crate::driver::Driver;
 use crate::events::{End, Events};
@@ -16,55 +16,56 @@ use std::sync::{Arc, PoisonError};
 use std::thread;
 use totem::Guarantee;
 
-/// A membership in a group. Clones are the same one; when the last is dropped, the program leaves.
+/// A membership in a group. Clones share the membership; dropping the last clone leaves the group.
 #[derive(Clone, Debug)]
 pub struct Group(Arc<Membership>);
 
-/// Leaves with the program's last handle. The group's thread has none.
+/// Leaves the group when the application drops its last handle. The group's thread does not hold
+/// one.
 #[derive(Debug)]
 struct Membership(Arc<Shared>);
 
-/// Why a program cannot join.
+/// Why joining a group failed.
 #[derive(Debug, thiserror::Error)]
 pub enum JoinError {
-    /// The list of members lacks this one.
+    /// This member is not in the member list.
     #[error("member {0} has no address: it is not in the list of members")]
     NoMember(u64),
-    /// A setting is impossible.
+    /// A setting is invalid.
     #[error("{0}")]
     Setting(&'static str),
     /// The port cannot be opened, or the thread cannot be started.
     #[error("the port of this member: {0}")]
     Port(io::Error),
-    /// The folder cannot be used.
+    /// The data directory cannot be used.
     #[error("{path}: {error}", path = .0.display(), error = .1)]
     Folder(PathBuf, io::Error),
-    /// The file has something else than this library writes.
+    /// The `numbers` file in the data directory is corrupt.
     #[error("{path}: it is damaged; remove it once the group is in a ring without this member",
         path = .0.display())]
     Numbers(PathBuf),
 }
 
-/// Why a message was not taken.
+/// Why a message was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SendError {
-    /// It can never be sent.
+    /// The message is longer than [`MESSAGE_MAX`].
     #[error("a message has {} MiB at most", MESSAGE_MAX >> 20)]
     TooLong,
-    /// Too many others wait.
+    /// The send queue is full.
     #[error("too many messages wait to be sent")]
     Full,
-    /// The program is no member any more.
+    /// The application is no longer a member.
     #[error("the group was left")]
     Left,
 }
 
 impl Group {
-    /// Joins a group. It returns at once; the first event is the first ring, in which this member may
-    /// be alone. Messages wait until then.
+    /// Joins a group and returns immediately. The first event announces the first ring, in which
+    /// this member may be alone. Messages are queued until then.
     ///
     /// # Errors
-    /// If a setting is impossible, or the port or the folder cannot be used.
+    /// If a setting is invalid, or the port or the data directory cannot be used.
     pub fn join(options: Options) -> Result<(Group, Events), JoinError> {
         let driver = Driver::new(options)?;
         let shared = Arc::clone(&driver.shared);
@@ -75,14 +76,14 @@ impl Group {
         Ok((Group(Arc::new(Membership(shared))), events))
     }
 
-    /// Sends a message to all members, this one included. It waits while more than
-    /// [`Options::unsent`] bytes are on their way.
+    /// Sends a message to all members, including this one. Blocks while more than
+    /// [`Options::unsent`] bytes are waiting to be sent.
     ///
-    /// A thread that sends much must not be the only one that reads the events, or it reads too late:
-    /// take [`Group::try_send`] there.
+    /// If the same thread sends a lot and is the only reader of the events, use
+    /// [`Group::try_send`]: blocking here would delay its reads.
     ///
     /// # Errors
-    /// If the message is longer than [`MESSAGE_MAX`], or the program has left.
+    /// If the message is longer than [`MESSAGE_MAX`], or the application has left the group.
     pub fn send(&self, message: impl Into<Bytes>, guarantee: Guarantee) -> Result<(), SendError> {
         let (shared, mut message) = (self.shared(), Some(fit(message.into())?));
         let sent = shared
@@ -91,10 +92,10 @@ impl Group {
         self.wake(sent)
     }
 
-    /// The same without waiting.
+    /// Like [`Group::send`], but never blocks.
     ///
     /// # Errors
-    /// As [`Group::send`], and [`SendError::Full`] where that would wait.
+    /// As [`Group::send`], and [`SendError::Full`] where that method would block.
     pub fn try_send(
         &self,
         message: impl Into<Bytes>,
@@ -107,7 +108,8 @@ impl Group {
         self.wake(sent)
     }
 
-    /// The same for tasks of any runtime. If it is dropped while it waits, nothing is sent.
+    /// Like [`Group::send`], for any async runtime. If the future is dropped while it waits,
+    /// nothing is sent.
     ///
     /// # Errors
     /// As [`Group::send`].
@@ -126,7 +128,8 @@ impl Group {
         self.wake(Some(sent.await))
     }
 
-    /// Tells the thread of the first message; it takes all that follow with it.
+    /// Wakes the group's thread for the first queued message only. The thread takes later messages
+    /// in the same batch.
     fn wake(&self, sent: Option<Result<bool, SendError>>) -> Result<(), SendError> {
         if sent.ok_or(SendError::Full)?? {
             self.shared().waker.wake();
@@ -134,24 +137,25 @@ impl Group {
         Ok(())
     }
 
-    /// Replaces the list of members. Give all members the same one, about the same time. Those who are
-    /// not in it any more are left out of the next ring.
+    /// Replaces the member list. Give all members the same list at about the same time. Members
+    /// that are no longer listed are excluded from the next ring.
     pub fn set_members(&self, members: BTreeMap<NodeId, SocketAddr>) {
         self.shared().set_members(members);
     }
 
-    /// Leaves the group, and waits until the others have what this program has sent: a few rotations
-    /// of the token, and without a ring five times [`Options::token`]. The events end then.
+    /// Leaves the group gracefully, and blocks until the other members have all of this member's
+    /// messages. That takes a few token rotations, or five times [`Options::token`] if there is no
+    /// ring. The event stream then ends.
     ///
-    /// Dropping all handles does the same without waiting. So does the end of the process, but then
-    /// the last messages may be lost.
+    /// Dropping all handles leaves the group without blocking. Exiting the process also leaves it,
+    /// but the last messages may be lost.
     #[must_use = "others may lack the last messages"]
     pub fn leave(&self) -> End {
         self.shared().leave();
         self.shared().incoming.wait_for_end()
     }
 
-    /// How the ring is, as it was at most a moment ago.
+    /// Returns a recent snapshot of the ring's status.
     #[must_use]
     pub fn status(&self) -> Status {
         self.shared().status.lock().unwrap_or_else(PoisonError::into_inner).clone()
@@ -172,5 +176,5 @@ fn fit(message: Bytes) -> Result<Bytes, SendError> {
     if message.len() > MESSAGE_MAX { Err(SendError::TooLong) } else { Ok(message) }
 }
 
-/// The longest message, in bytes.
+/// Maximum message length, in bytes.
 pub const MESSAGE_MAX: usize = 16 << 20;

@@ -1,33 +1,34 @@
 //! Holds safe messages back until all members have them.
 //!
-//! The ring delivers each message as soon as its place in the order is certain, and says later up to
-//! where all members have everything. A message that is wanted safe waits for that, and so does all
-//! behind it: there is one order for both kinds. When the ring breaks, nobody can say any more what
-//! the lost members have. So the messages that are known to be safe come first, then the
-//! transitional configuration, and after it the rest, which is safe among its members only.
+//! The ring delivers each message as soon as its position in the total order is known, and later
+//! reports the sequence number up to which all members have every packet. A safe message waits for
+//! that report. So do all messages after it, because agreed and safe messages share one order. When
+//! the ring breaks, it is unknown which messages the lost members have. The application therefore
+//! first gets the messages known to be safe, then the transitional configuration, and then the
+//! remaining messages, which are safe only among the members of that configuration.
 
 use crate::events::Event;
 use std::collections::VecDeque;
 use totem::{Delivery, Guarantee, RingId};
 
-/// What waits between the ring and the program.
+/// Messages that the ring has delivered and the application may not see yet.
 #[derive(Debug, Default)]
 pub(crate) struct HoldBack {
-    /// The first of them is wanted safe, and is not yet.
+    /// The first entry requires safe delivery and is not yet safe.
     waiting: VecDeque<Delivery>,
-    /// All members have the packets of the ring up to here.
+    /// All members have the ring's packets up to this sequence number.
     safe: u64,
-    /// Whether the ring is broken, and the next one has not begun.
+    /// Whether the ring has broken and the next one has not started.
     is_broken: bool,
 }
 
 impl HoldBack {
-    /// How many messages wait.
+    /// Number of messages held back.
     pub(crate) fn len(&self) -> usize {
         self.waiting.len()
     }
 
-    /// The ring has delivered a message.
+    /// Handles a message that the ring has delivered.
     pub(crate) fn deliver(&mut self, delivery: Delivery, events: &mut Vec<Event>) {
         if self.waiting.is_empty() && self.may_go(&delivery) {
             events.push(delivery.into());
@@ -36,7 +37,8 @@ impl HoldBack {
         }
     }
 
-    /// All members have everything up to here.
+    /// Records that all members have every packet up to `seq`, and releases the messages that are
+    /// now safe.
     pub(crate) fn safe(&mut self, seq: u64, events: &mut Vec<Event>) {
         self.safe = self.safe.max(seq);
         while let Some(first) = self.waiting.pop_front() {
@@ -48,14 +50,14 @@ impl HoldBack {
         }
     }
 
-    /// The ring is broken, and has said before what is known to be safe.
+    /// Handles a transitional configuration. The ring has already reported which messages are safe.
     pub(crate) fn transitional(&mut self, event: Event, events: &mut Vec<Event>) {
         events.push(event);
         self.is_broken = true;
         events.extend(self.waiting.drain(..).map(Event::from));
     }
 
-    /// A new ring has begun, which counts from the start.
+    /// Handles the start of a new ring, whose sequence numbers start over.
     pub(crate) fn regular(&mut self, ring: RingId, event: Event, events: &mut Vec<Event>) {
         debug_assert!(self.waiting.is_empty(), "ring {ring} begins before the last one has ended");
         events.push(event);
@@ -74,7 +76,8 @@ mod tests {
     use base::NodeId;
     use totem::{Delivery, Guarantee, RingId};
 
-    /// What happens in the ring: an agreed or a safe message with its packet, or how far all are.
+    /// A ring output: an agreed or a safe message with its sequence number, the safe point, or a
+    /// configuration change.
     enum Step {
         Agreed(u64),
         Safe(u64),
@@ -84,7 +87,8 @@ mod tests {
     }
     use Step::{Agreed, All, Begins, Breaks, Safe};
 
-    /// What the program sees after each step: numbers of messages, T and R for configurations.
+    /// The events that the application sees after each step: message numbers, and T and R for
+    /// transitional and regular configurations.
     fn seen(steps: &[Step]) -> Vec<String> {
         let mut hold_back = HoldBack::default();
         let deliver = |hold_back: &mut HoldBack, seq: u64, guarantee, events: &mut Vec<Event>| {

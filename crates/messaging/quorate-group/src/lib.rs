@@ -1,4 +1,4 @@
-//! Messages to a group of programs, which all get them in the same order.
+//! Totally ordered multicast: all processes in a group receive the same messages in the same order.
 //!
 //! ```no_run
 //! use quorate_group::{Event, Group, Guarantee, NodeId, Options};
@@ -19,22 +19,26 @@
 //! # }
 //! ```
 //!
-//! There is no server and no daemon: the members pass a token to each other, and who has it sends
-//! (crate `totem`). Each group has a thread of its own in the program, which needs no runtime. Tasks
-//! wait by [`Events::recv`] and [`Group::send_async`], threads by [`Events`] as an iterator and
-//! [`Group::send`].
+//! There is no server and no daemon: the members pass a token around a ring, and the token holder
+//! sends (crate `totem`). Each group runs on its own thread in the application and needs no async
+//! runtime. Async tasks use [`Events::recv`] and [`Group::send_async`]; threads use [`Events`] as
+//! an iterator and [`Group::send`].
 //!
-//! # What it promises
-//! - **One order.** All members deliver the same messages in the same order, their own included.
-//! - **[`Guarantee::Agreed`]**: a message comes as soon as its place in that order is certain.
-//!   **[`Guarantee::Safe`]**: it comes when the group's thread at each member has it, so that no
-//!   crash of some members can leave it with others only. Messages behind it wait, too.
-//! - **Changes of the membership stand in the same order.** Members that go on together from one ring
-//!   to the next have delivered the same messages in between.
-//! - Each part of a group that falls apart goes on alone. To let only one of them do so, compare the
-//!   members of a ring with all that may be there: more than half are in one ring at most.
+//! # Guarantees
+//! - **Total order.** All members deliver the same messages in the same order, their own included.
+//! - **[`Guarantee::Agreed`]**: a message is delivered as soon as its position in that order is
+//!   known. **[`Guarantee::Safe`]**: a message is delivered once the group's thread at every member
+//!   has it, so the survivors have it even if some members crash. Later messages wait for it too.
+//! - **Membership changes are part of the same order.** Members that move together from one ring to
+//!   the next have delivered the same messages in between.
+//! - After a network partition, each side continues on its own. To let only one side proceed, check
+//!   that the ring contains more than half of the configured members; at most one ring can.
 //!
-//! A message is not kept on a disk, and a program that joins gets nothing that was sent before.
+//! Messages are not persisted, and a joining member does not receive earlier messages.
+//!
+//! # Invariants
+//! - An application that does not read its events cannot stall the other members indefinitely.
+//! - A message is never delivered as safe before all members of the current configuration have it.
 
 mod driver;
 mod events;

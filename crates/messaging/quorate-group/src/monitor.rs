@@ -1,10 +1,10 @@
-//! A value that threads and tasks change together, and at which they wait for each other.
+//! A monitor: a shared value that both threads and async tasks can modify and wait on.
 
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 use std::time::Instant;
 
-/// A value behind a lock. Nobody holds the lock for long.
+/// A value protected by a lock, which is only held briefly.
 #[derive(Debug, Default)]
 pub(crate) struct Monitor<T> {
     inner: Mutex<Inner<T>>,
@@ -14,14 +14,14 @@ pub(crate) struct Monitor<T> {
 #[derive(Debug, Default)]
 struct Inner<T> {
     value: T,
-    /// How many threads wait: without any, there is no need for a system call.
+    /// Number of waiting threads. If it is zero, the system call to notify them is skipped.
     threads: usize,
-    /// The tasks that wait.
+    /// Wakers of the waiting tasks.
     tasks: Vec<Waker>,
 }
 
 impl<T> Monitor<T> {
-    /// Changes the value. `change` says whether this may be what others wait for.
+    /// Modifies the value. The closure also returns whether waiters should be woken.
     pub(crate) fn change<R>(&self, change: impl FnOnce(&mut T) -> (R, bool)) -> R {
         let mut inner = self.lock();
         let (result, is_news) = change(&mut inner.value);
@@ -31,7 +31,7 @@ impl<T> Monitor<T> {
         result
     }
 
-    /// Tries again with each change, until `attempt` returns something or the time is over.
+    /// Calls `attempt` after each change, until it returns `Some` or the deadline passes.
     pub(crate) fn wait<R>(
         &self,
         until: Option<Instant>,
@@ -59,7 +59,7 @@ impl<T> Monitor<T> {
         }
     }
 
-    /// The same for a task.
+    /// The async counterpart of `wait`.
     pub(crate) fn poll<R>(
         &self,
         context: &Context<'_>,
@@ -77,14 +77,15 @@ impl<T> Monitor<T> {
     }
 
     fn lock(&self) -> MutexGuard<'_, Inner<T>> {
-        // A panic elsewhere has left a value that is as good as before: each change is one step.
+        // Poisoning is harmless: each change is a single step, so a panic leaves the value
+        // consistent.
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Wakes all that wait.
+    /// Wakes all waiting threads and tasks.
     fn tell(&self, mut inner: MutexGuard<'_, Inner<T>>) {
         let (threads, tasks) = (inner.threads, std::mem::take(&mut inner.tasks));
-        drop(inner); // or they would wake only to wait for the lock
+        drop(inner); // or the waiters would wake only to block on the lock
         if threads > 0 {
             self.changed.notify_all();
         }

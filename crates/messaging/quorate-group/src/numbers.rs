@@ -1,11 +1,11 @@
-//! Numbers that must not come twice, also after a crash: those of rings, and of the starts of a
-//! member.
+//! Numbers that must never be reused, even after a crash: ring numbers and a member's incarnation.
 //!
-//! Two rings with one name would mix their messages. So a member writes down which numbers it may use
-//! before it does. It takes many at once: a ring that changes should seldom wait for a disk.
+//! Two rings with the same ID would mix up their messages, so a member persists a reservation
+//! before it uses a ring number. It reserves many numbers at once, so that a membership change
+//! rarely waits for the disk.
 //!
-//! A ring refuses numbers that are far beyond its own, so those that are made of the time count
-//! milliseconds, and not from 1970.
+//! A ring rejects numbers far above its own. Ring numbers derived from the clock therefore count
+//! milliseconds since 2020 rather than since 1970.
 
 use crate::group::JoinError;
 use std::fs::{self, File};
@@ -13,20 +13,21 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-/// The numbers of a member.
+/// A member's ring number reservation and incarnation.
 #[derive(Debug)]
 pub(crate) struct Numbers {
     file: Option<PathBuf>,
-    /// This start may use the numbers behind this one.
+    /// This incarnation may use ring numbers above this one.
     pub(crate) first_ring: u64,
-    /// Rings up to here may be used.
+    /// The highest reserved ring number.
     last_ring: u64,
-    /// Greater than at any start before.
+    /// Greater than at any earlier start.
     pub(crate) incarnation: u64,
 }
 
 impl Numbers {
-    /// Takes numbers for a new start. Without a folder they are the time.
+    /// Allocates the numbers for a new start. Without a data directory they are derived from the
+    /// wall clock.
     pub(crate) fn take(folder: Option<&Path>) -> Result<Numbers, JoinError> {
         let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
         let time = u64::try_from(since.as_nanos()).unwrap_or(u64::MAX);
@@ -43,7 +44,7 @@ impl Numbers {
             Err(error) if error.kind() == ErrorKind::NotFound => (0, 0),
             Err(error) => return Err(failed(error)),
         };
-        // Also greater than without a folder, if the program has had none before.
+        // Also exceed the clock-derived value, in case earlier starts had no data directory.
         let incarnation = time.max(before + 1);
         let mut numbers =
             Numbers { file: Some(file.clone()), first_ring, last_ring: first_ring, incarnation };
@@ -51,7 +52,7 @@ impl Numbers {
         Ok(numbers)
     }
 
-    /// Makes sure that no later start uses the numbers up to here.
+    /// Ensures that no later start uses ring numbers up to `ring`.
     pub(crate) fn reserve(&mut self, ring: u64) -> io::Result<()> {
         if ring <= self.last_ring {
             return Ok(());
@@ -60,7 +61,7 @@ impl Numbers {
         if let Some(file) = &self.file {
             let text = format!("ring {last_ring}\nstart {}\n", self.incarnation);
             keyring::replace_file(file, text.as_bytes())?;
-            // Else a power failure could bring the old file back.
+            // Fsync the directory, or a power failure could restore the old file.
             File::open(file.parent().unwrap_or(Path::new(".")))?.sync_all()?;
         }
         self.last_ring = last_ring;
@@ -73,7 +74,7 @@ fn read(text: &str) -> Option<(u64, u64)> {
     Some((ring.parse().ok()?, start.parse().ok()?))
 }
 
-/// Numbers that are reserved at once. A ring takes four.
+/// How many numbers are reserved at once. Each ring uses four.
 const AT_ONCE: u64 = 1 << 14;
 /// The beginning of 2020, in milliseconds since 1970.
 const ORIGIN: u64 = 1_577_836_800_000;
@@ -90,7 +91,7 @@ mod tests {
         for is_kept in [true, false] {
             let (mut used, mut started) = (0, 0);
             for _ in 0..5 {
-                std::thread::sleep(std::time::Duration::from_millis(1)); // no process starts sooner
+                std::thread::sleep(std::time::Duration::from_millis(1)); // restarts take longer
                 let mut numbers = take(is_kept);
                 assert!(numbers.first_ring >= used && numbers.first_ring < 1 << 40);
                 assert!(numbers.incarnation > started);

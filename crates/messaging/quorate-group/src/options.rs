@@ -10,53 +10,55 @@ use std::path::PathBuf;
 use std::time::Duration;
 use totem::{Config, Limits, Timing};
 
-/// The settings of a member. [`Options::new`] has good ones for all but the members.
+/// The settings of a member. [`Options::new`] has defaults for everything except the members.
 ///
 /// All members need the same `group`, `members`, `reach`, `keys`, `token`, `datagram` and `window`.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// This member: its number is one of `members`.
+    /// This member's ID, one of the keys of `members`.
     pub me: NodeId,
-    /// All that may be members, and the addresses at which they hear. Fixed ports should lie below
-    /// 32768, or the system may give them to somebody else. [`Group::set_members`] changes the list.
+    /// All configured members and their listen addresses. Fixed ports should be below 32768, or the
+    /// kernel may assign them to another process as ephemeral ports. [`Group::set_members`] changes
+    /// the list.
     ///
     /// [`Group::set_members`]: crate::Group::set_members
     pub members: BTreeMap<NodeId, SocketAddr>,
-    /// Where this member hears, if that is not its address in `members`: behind a translation of
-    /// addresses, for example.
+    /// The address to listen on, if it differs from this member's address in `members`, for example
+    /// behind NAT.
     pub bind: Option<SocketAddr>,
-    /// The group's name. Groups with different names do not hear each other.
+    /// The group's name. Groups with different names ignore each other's datagrams.
     pub group: String,
-    /// Keys that all members share: [`Keyring::read_file`] reads them. Without any, everybody who
-    /// reaches the ports can read the messages and send some.
+    /// Keys shared by all members; [`Keyring::read_file`] loads them. With no keys, any host that
+    /// can reach the ports can read and forge messages.
     pub keys: Keyring,
-    /// How one message gets to all members.
+    /// How a message is sent to all members: unicast, multicast or broadcast.
     pub reach: Reach,
-    /// A folder of this member alone. It keeps the numbers that must not come twice, and has the
-    /// socket at which `quorate ring status` asks. Without it they are made of the wall clock, which
-    /// then must not be set back between two starts.
+    /// This member's data directory, which must not be shared. It stores the ring and incarnation
+    /// numbers, which must never be reused, and holds the socket that `quorate ring status`
+    /// queries. Without a directory the numbers are derived from the wall clock, which then must
+    /// not be set back between two starts.
     pub folder: Option<PathBuf>,
-    /// After so long without its token a ring is broken. It must be longer than any pause of a
-    /// healthy member. Crashes of processes are noticed at once.
+    /// Token timeout: the ring is considered broken after this long without the token. It must
+    /// exceed the longest pause of a healthy member. Process crashes are detected immediately.
     pub token: Duration,
-    /// The largest datagram with messages, in bytes. The default fits into the frames of every
-    /// network.
+    /// Maximum size of a datagram that carries messages, in bytes. The default fits the MTU of
+    /// every network.
     pub datagram: usize,
-    /// What all members together send while the token goes round once, in bytes. It must fit into
-    /// the buffer of a socket (`net.core.rmem_max`).
+    /// Bytes that all members together may send per token rotation. This must fit in a socket's
+    /// receive buffer (`net.core.rmem_max`).
     pub window: usize,
-    /// While so many bytes wait to be sent, [`Group::send`] waits, too.
+    /// Size of the send queue, in bytes. [`Group::send`] blocks while the queue is full.
     ///
     /// [`Group::send`]: crate::Group::send
     pub unsent: usize,
-    /// While the program has not read so many bytes, the group goes on slowly.
+    /// Limit on unread events, in bytes. Above it, this member slows the group down.
     pub unread: usize,
-    /// After this time it goes on without the program.
+    /// How long `unread` may be exceeded before this member is removed from the group.
     pub patience: Duration,
 }
 
 impl Options {
-    /// The defaults for one of these members.
+    /// Default options for member `me` of the given members.
     #[must_use]
     pub fn new(me: NodeId, members: impl IntoIterator<Item = (NodeId, SocketAddr)>) -> Options {
         let Limits { datagram, window, .. } = Limits::default();
@@ -77,13 +79,13 @@ impl Options {
         }
     }
 
-    /// Where this member hears.
+    /// The address this member listens on.
     pub(crate) fn address(&self) -> Result<SocketAddr, JoinError> {
         let own = self.bind.or(self.members.get(&self.me).copied());
         own.ok_or(JoinError::NoMember(self.me.0))
     }
 
-    /// The settings of its ring, if they are possible.
+    /// Validates the settings and builds the ring's configuration.
     pub(crate) fn config(&self) -> Result<Config, JoinError> {
         let complaint = if self.members.len() > MEMBERS_MAX {
             Some("there are more than 64 members")
@@ -111,9 +113,10 @@ impl Options {
     }
 }
 
-/// What a ring can have.
+/// Maximum number of members in a ring.
 const MEMBERS_MAX: usize = 64;
-/// In bytes. Every network takes so much.
+/// Smallest allowed datagram size, in bytes. Every network supports it.
 const DATAGRAM_MIN: usize = 512;
-/// With less, a process that waits for a processor counts as lost.
+/// Smallest allowed token timeout. Below it, a process that is waiting for a CPU would be
+/// considered failed.
 const TOKEN_MIN: Duration = Duration::from_millis(20);

@@ -1,4 +1,4 @@
-//! Collects what operators want to know of a group.
+//! Collects a group's status for operators.
 
 use crate::group::JoinError;
 use crate::options::Options;
@@ -12,7 +12,7 @@ use std::sync::PoisonError;
 use std::time::{Duration, Instant, SystemTime};
 use totem::{Event, Ring, RingId};
 
-/// Makes the status of a group now and then, and answers those who ask for it.
+/// Periodically rebuilds the group's status and serves it on the status socket.
 pub(crate) struct Reporter {
     group: String,
     me: NodeId,
@@ -24,9 +24,9 @@ pub(crate) struct Reporter {
     failure: Option<String>,
     desk: Option<Desk>,
     warning: Option<String>,
-    /// Whether there is another ring since.
+    /// Whether a new ring has started since the last status.
     is_news: bool,
-    /// When the last status was made, with the rotations until then.
+    /// When the last status was built, and the rotation count at that time.
     last: (Instant, u64),
     rotation: Duration,
 }
@@ -60,7 +60,7 @@ impl Reporter {
         Ok(reporter)
     }
 
-    /// The list of members is another one.
+    /// Records a new member list.
     pub(crate) fn members(&mut self, members: &BTreeMap<NodeId, SocketAddr>) {
         let known = |(id, address): (&NodeId, &SocketAddr)| {
             let is_there = self.members.get(id).is_some_and(|member| member.is_there);
@@ -69,7 +69,7 @@ impl Reporter {
         self.members = members.iter().map(known).collect();
     }
 
-    /// A ring has begun.
+    /// Records the start of a new ring.
     pub(crate) fn ring(&mut self, ring: RingId, members: &[NodeId]) {
         (self.ring, self.is_news) = (ring, true);
         for (id, member) in &mut self.members {
@@ -82,7 +82,7 @@ impl Reporter {
         self.say(format!("ring {ring} of {}", names.join(", ")));
     }
 
-    /// A member cannot be reached, or with `None` the group's address.
+    /// Records that a member is unreachable, or the group address if `member` is `None`.
     pub(crate) fn trouble(&mut self, member: Option<NodeId>, why: &str) {
         match member.and_then(|member| self.members.get_mut(&member)) {
             Some(member) => member.trouble = Some(why.to_owned()),
@@ -90,7 +90,7 @@ impl Reporter {
         }
     }
 
-    /// Something has happened in the ring.
+    /// Adds a ring event to the list of recent events.
     pub(crate) fn note(&mut self, event: &Event) {
         self.say(match event {
             Event::TokenLost => "the token was lost".to_owned(),
@@ -104,7 +104,7 @@ impl Reporter {
         });
     }
 
-    /// The group cannot go on.
+    /// Records a fatal error.
     pub(crate) fn fail(&mut self, why: String) {
         self.failure.get_or_insert(why);
     }
@@ -128,7 +128,7 @@ impl Reporter {
         self.is_news || now - self.last.0 >= EVERY
     }
 
-    /// Makes the status anew.
+    /// Rebuilds the status.
     pub(crate) fn report(
         &mut self,
         now: Instant,
@@ -185,7 +185,7 @@ impl Reporter {
     }
 }
 
-/// How old a status may be, while the ring works.
+/// Maximum age of the status while the ring is operational.
 const EVERY: Duration = Duration::from_millis(50);
-/// How many events are remembered.
+/// How many recent events are kept.
 const LATELY_MAX: usize = 12;

@@ -1,4 +1,4 @@
-//! What a program and the thread of its group share.
+//! State shared between the application and the group's thread.
 
 use crate::events::Incoming;
 use crate::group::SendError;
@@ -12,44 +12,44 @@ use std::net::SocketAddr;
 use std::sync::Mutex;
 use totem::Guarantee;
 
-/// The queues between a program and the thread of its group.
+/// The queues between the application and the group's thread.
 #[derive(Debug)]
 pub(crate) struct Shared {
     pub(crate) outgoing: Monitor<Outgoing>,
     pub(crate) incoming: Monitor<Incoming>,
-    /// As it was a moment ago.
+    /// The latest status snapshot.
     pub(crate) status: Mutex<Status>,
-    /// Ends the sleep of the thread.
+    /// Wakes the group's thread.
     pub(crate) waker: Waker,
     /// [`Options::unsent`](crate::Options::unsent).
     pub(crate) unsent_max: usize,
 }
 
-/// What a program wants of the thread.
+/// The application's pending requests to the group's thread.
 #[derive(Debug, Default)]
 pub(crate) struct Outgoing {
     messages: Vec<(Bytes, Guarantee)>,
-    /// In bytes.
+    /// Size of `messages`, in bytes.
     queued: usize,
-    /// What the ring has taken and not sent, in bytes.
+    /// Bytes that the ring has accepted but not yet sent.
     sending: usize,
     members: Option<BTreeMap<NodeId, SocketAddr>>,
     is_leaving: bool,
     has_ended: bool,
 }
 
-/// What the thread has to do.
+/// A batch of requests for the group's thread to execute.
 pub(crate) struct Orders {
     pub(crate) messages: Vec<(Bytes, Guarantee)>,
-    /// New addresses.
+    /// A new member list.
     pub(crate) members: Option<BTreeMap<NodeId, SocketAddr>>,
-    /// Whether the program wants to leave.
+    /// Whether the application wants to leave.
     pub(crate) is_leaving: bool,
 }
 
 impl Outgoing {
-    /// Adds a message, which it takes out of `message`; `None` if there is no room. Returns whether
-    /// it is the first.
+    /// Moves `message` into the queue. Returns `None` if the queue is full, and otherwise whether
+    /// the queue was empty before.
     pub(crate) fn add(
         &mut self,
         message: &mut Option<Bytes>,
@@ -71,7 +71,7 @@ impl Outgoing {
 }
 
 impl Shared {
-    /// Gives the thread what it has to do. The ring has so many bytes that it has not sent.
+    /// Takes the pending requests. `backlog` is the number of bytes that the ring has not yet sent.
     pub(crate) fn orders(&self, backlog: u64) -> Orders {
         self.outgoing.change(|outgoing| {
             let messages = std::mem::take(&mut outgoing.messages);
@@ -81,11 +81,11 @@ impl Shared {
         })
     }
 
-    /// The ring has only so many bytes left that it has not sent.
+    /// Records the number of bytes that the ring has not yet sent.
     pub(crate) fn sent(&self, backlog: u64) {
         self.outgoing.change(|outgoing| {
             outgoing.sending = backlog as usize;
-            // Those who wait for room are woken when there is some for many messages.
+            // Wake blocked senders only once there is room for many messages.
             ((), outgoing.queued + outgoing.sending < self.unsent_max.div_ceil(2))
         });
     }
@@ -95,13 +95,13 @@ impl Shared {
         self.waker.wake();
     }
 
-    /// The program wants to leave.
+    /// Requests a graceful leave.
     pub(crate) fn leave(&self) {
         self.outgoing.change(|outgoing| (outgoing.is_leaving = true, true));
         self.waker.wake();
     }
 
-    /// The thread takes no more messages.
+    /// Rejects all further messages, because the group's thread has stopped.
     pub(crate) fn close(&self) {
         self.outgoing.change(|outgoing| {
             *outgoing = Outgoing { has_ended: true, ..Outgoing::default() };
@@ -110,5 +110,5 @@ impl Shared {
     }
 }
 
-/// What a message takes in the queue beside its bytes.
+/// Memory overhead of a queued message, in addition to its payload.
 const COST: usize = size_of::<(Bytes, Guarantee)>();

@@ -1,4 +1,5 @@
-//! How a group is, for operators: as a value, as text, and at a socket in the member's folder.
+//! A group's status for operators: as a value, as text, and on a Unix socket in the member's data
+//! directory.
 
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -9,71 +10,71 @@ use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// A group as one of its members sees it. What is counted is counted since the program has joined.
+/// A group as seen by one of its members. Counters start when the member joins.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Status {
     /// The group's name.
     pub group: String,
-    /// The member that answers.
+    /// The ID of the reporting member.
     pub me: u64,
-    /// The name of the ring, or of the last one.
+    /// The ID of the current ring, or of the most recent one.
     pub ring: String,
-    /// Whether the ring works. Else its members look for each other.
+    /// Whether the ring is operational. If not, the members are forming a new one.
     pub is_operational: bool,
-    /// All that may be members.
+    /// All configured members.
     pub members: Vec<Member>,
-    /// How long the token took to go round, on average of late. While nobody sends, it rests.
+    /// Recent average duration of a token rotation. The token pauses while the group is idle.
     pub rotation: Duration,
-    /// How often it has gone round.
+    /// Number of token rotations.
     pub rotations: u64,
-    /// Rings that this member was in.
+    /// Number of rings this member has been in.
     pub rings: u64,
     /// How often the token was lost.
     pub tokens_lost: u64,
-    /// Tokens that this member has sent again.
+    /// Tokens that this member has retransmitted.
     pub tokens_resent: u64,
-    /// Datagrams that this member has sent again for others.
+    /// Datagrams that this member has retransmitted for other members.
     pub resent: u64,
     /// Datagrams that this member has sent, each copy counted.
     pub sent: u64,
-    /// Datagrams that the system did not take.
+    /// Datagrams that the kernel did not accept.
     pub unsent: u64,
-    /// Datagrams that came from other members.
+    /// Datagrams received from other members.
     pub received: u64,
-    /// Datagrams that were dropped: from strangers, damaged, or double.
+    /// Datagrams dropped because they were foreign, corrupt or duplicates.
     pub refused: u64,
-    /// Messages that the program was given.
+    /// Messages delivered to the application.
     pub messages: u64,
-    /// What waits to be sent, in bytes.
+    /// Bytes waiting to be sent.
     pub waiting: u64,
-    /// Messages that wait until all members have them.
+    /// Messages held back until all members have them.
     pub unsafe_messages: usize,
-    /// What the program has not read, in bytes.
+    /// Bytes of events that the application has not read.
     pub unread: usize,
-    /// What an operator should change about the system.
+    /// Advice for the operator if a kernel setting should be changed.
     pub warning: Option<String>,
-    /// What has happened last, the newest at the end.
+    /// Recent events, oldest first.
     pub lately: Vec<String>,
 }
 
-/// One that may be a member.
+/// The status of a configured member.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Member {
-    /// Its number.
+    /// Its ID.
     pub id: u64,
-    /// Where it hears.
+    /// Its listen address.
     pub address: String,
     /// Whether it is in the ring.
     pub is_there: bool,
-    /// Why it cannot be reached, if that is known.
+    /// Why it is unreachable, if known.
     pub trouble: Option<String>,
 }
 
 impl Status {
-    /// Asks the member that has this folder.
+    /// Queries the member that uses this data directory.
     ///
     /// # Errors
-    /// If no member has it now, or this process may not ask it.
+    /// If no running member uses the directory, or this process may not connect to its socket.
     pub fn ask(folder: &Path) -> io::Result<Status> {
         let mut stream = UnixStream::connect(folder.join(SOCKET))?;
         stream.set_read_timeout(Some(ANSWER_MAX))?;
@@ -82,7 +83,8 @@ impl Status {
         serde_json::from_slice(&answer).map_err(io::Error::other)
     }
 
-    /// Whether more than half of all that may be members are in the ring. Only one ring can say so.
+    /// Whether the ring contains more than half of the configured members. This holds for at most
+    /// one ring.
     #[must_use]
     pub fn has_majority(&self) -> bool {
         let there = self.members.iter().filter(|member| member.is_there).count();
@@ -127,7 +129,8 @@ impl fmt::Display for Status {
     }
 }
 
-/// Answers those who ask for the status. Nothing is read from them, so nothing can go wrong by it.
+/// Serves the status on a Unix socket. It never reads from clients, so there is no input to
+/// validate.
 #[derive(Debug)]
 pub(crate) struct Desk {
     listener: UnixListener,
@@ -137,7 +140,8 @@ pub(crate) struct Desk {
 impl Desk {
     pub(crate) fn open(folder: &Path) -> io::Result<Desk> {
         let path = folder.join(SOCKET);
-        // That of an earlier start. Two programs cannot have one folder: they would share a port.
+        // Remove a stale socket from an earlier start. Two processes cannot share the directory,
+        // because they would also share a port.
         match fs::remove_file(&path) {
             Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
             Ok(()) | Err(_) => {}
@@ -148,11 +152,11 @@ impl Desk {
         Ok(Desk { listener, path })
     }
 
-    /// Answers all that have asked, without waiting for any.
+    /// Responds to all pending connections without blocking.
     pub(crate) fn answer(&self, status: &Status) {
         while let Ok((mut stream, _)) = self.listener.accept() {
             let text = serde_json::to_vec(status).expect("it has texts and numbers only");
-            // The answer fits into the buffer of the socket. Who does not get it asks again.
+            // The response fits in the socket's buffer. If the write fails, the client can retry.
             let _ = stream.set_nonblocking(true).and_then(|()| stream.write_all(&text));
         }
     }
@@ -164,7 +168,7 @@ impl Drop for Desk {
     }
 }
 
-/// The name of the socket in a member's folder.
+/// The name of the socket in a member's data directory.
 const SOCKET: &str = "status";
-/// A member that works answers many times sooner.
+/// Timeout for a status query. A healthy member responds far sooner.
 const ANSWER_MAX: Duration = Duration::from_secs(5);

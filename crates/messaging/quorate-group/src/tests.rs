@@ -1,4 +1,4 @@
-//! Groups on loopback.
+//! Tests with groups on loopback.
 
 use crate::{
     End, Event, Events, Group, Guarantee, JoinError, Keyring, MESSAGE_MAX, NodeId, Options, Reach,
@@ -10,19 +10,19 @@ use std::process::{Child, Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// A test that waits for so long has failed.
+/// A test fails if it has to wait this long.
 const PATIENCE: Duration = Duration::from_secs(20);
 
 type Members = BTreeMap<NodeId, SocketAddr>;
 
-/// Addresses that nobody has at this moment.
+/// A member list with addresses that are currently unused.
 fn members(count: u64) -> Members {
     let any = (Ipv4Addr::LOCALHOST, 0);
     let sockets: Vec<UdpSocket> = (0..count).map(|_| UdpSocket::bind(any).unwrap()).collect();
     (1..).map(NodeId).zip(sockets.iter().map(|socket| socket.local_addr().unwrap())).collect()
 }
 
-/// A program in a group, and what it has heard so far.
+/// An application in a group, and the events it has received so far.
 struct Program {
     group: Group,
     events: Events,
@@ -39,7 +39,7 @@ fn join(options: Options) -> Program {
 }
 
 impl Program {
-    /// Listens until it hears this.
+    /// Reads events until the last one equals `wanted`.
     fn until(&mut self, wanted: &str) {
         while self.heard.last().is_none_or(|last| last != wanted) {
             self.hear(wanted);
@@ -52,7 +52,7 @@ impl Program {
         self.heard.push(text(&event.unwrap_or_else(lost)));
     }
 
-    /// Messages only.
+    /// The received messages, without configuration changes.
     fn messages(&self) -> Vec<&String> {
         self.heard.iter().filter(|line| line.contains(": ")).collect()
     }
@@ -150,7 +150,7 @@ fn a_member_that_leaves_has_told_everything() {
     programs[0].until("regular 1");
 }
 
-/// Member 3 of the test below: it repeats what member 1 sends.
+/// Member 3 of the test below: echoes the messages of member 1.
 fn echo(addresses: &str) {
     let members = addresses.split(' ').map(|address| address.parse().unwrap());
     let members: Members = (1..).map(NodeId).zip(members).collect();
@@ -164,7 +164,7 @@ fn echo(addresses: &str) {
 
 #[test]
 fn a_killed_member_is_missed_at_once_and_comes_back() {
-    // The test starts its own binary again, to have a process that it can kill.
+    // The test runs its own binary again, to get a process that it can kill.
     if let Ok(addresses) = std::env::var("QUORATE_GROUP_MEMBERS") {
         return echo(&addresses);
     }
@@ -198,7 +198,7 @@ fn a_killed_member_is_missed_at_once_and_comes_back() {
 #[test]
 fn what_exceeds_a_limit_is_refused_or_waits() {
     let members = members(2);
-    // Nothing is sent before the first ring, which waits for the other one for a while.
+    // Nothing is sent before the first ring forms, and that waits a while for the second member.
     let alone = join(Options { unsent: 1000, ..options(&members, 1) });
     let send = |size: usize| alone.group.try_send(vec![0; size], Guarantee::Agreed);
     assert_eq!(send(MESSAGE_MAX + 1), Err(SendError::TooLong));
@@ -277,7 +277,7 @@ fn the_status_is_there_for_those_who_have_the_folder() {
         let text = status.to_string();
         assert!(text.contains("members          2 of 2"), "{text}");
         assert!(status.rotations > 0 && status.rings > 0, "{text}");
-        // Their ports are free when they have left.
+        // Their ports are free once they have left.
         programs.iter().for_each(|program| assert_eq!(program.group.leave(), End::Left));
         assert!(Status::ask(&path).is_err());
     }
@@ -315,7 +315,7 @@ fn free_port() -> u16 {
     UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap().local_addr().unwrap().port()
 }
 
-/// All members hear at one address, and strangers do, too.
+/// Runs a group on one shared address, on which a member with the wrong key listens too.
 fn check_shared(reach: &Reach) {
     let members = members(3);
     let member = |id, key: u8| {

@@ -1,7 +1,7 @@
-//! What an agent takes of its providers' definitions.
+//! Validation of check definitions.
 //!
-//! Invariant: a script that a caller has sent is never [`Accepted`], and nothing else can run. So
-//! nobody gets a shell on a host by reaching the agent's port.
+//! Invariant: a script submitted by an API caller never becomes [`Accepted`], and only accepted
+//! checks run. Access to the agent's port therefore never gives a shell on the host.
 
 use crate::{Definition, Kind};
 use std::ops::Deref;
@@ -9,18 +9,18 @@ use std::sync::Arc;
 use std::time::Duration;
 use thiserror::Error;
 
-/// A definition that keeps all limits. Copies share it.
+/// A validated definition that is within all limits. Clones share the data.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Accepted(Arc<Definition>);
 
 impl Accepted {
-    /// Takes a definition. As in Consul, times that are too short become the shortest allowed, and
-    /// thresholds of zero stand for the defaults: a single run changes the status, and there is no
-    /// warning before a check is critical. `scripts` says whether this agent's operator allows
-    /// scripts.
+    /// Validates and normalizes a definition. As in Consul, durations that are too short are raised
+    /// to the minimum, and a threshold of zero selects the default: a single run changes the
+    /// status, and a check becomes critical without a warning stage. `scripts` is whether the
+    /// operator has enabled script checks on this agent.
     ///
     /// # Errors
-    /// If the check can't run, or must not.
+    /// If the check is invalid or not permitted.
     pub fn new(
         mut definition: Definition,
         origin: Origin,
@@ -62,7 +62,7 @@ impl Accepted {
         Ok(Accepted(Arc::new(definition)))
     }
 
-    /// Whether a check of this definition can go on where one of `old` was.
+    /// Whether a check with this definition can keep the schedule and state of `old`.
     pub(crate) fn continues(&self, old: &Accepted) -> bool {
         self.kind == old.kind && self.interval == old.interval && self.service == old.service
     }
@@ -76,45 +76,45 @@ impl Deref for Accepted {
     }
 }
 
-/// Who has defined a check.
+/// Who defined a check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Origin {
-    /// The agent's operator, in a file on its host.
+    /// The agent's operator, in a local configuration file.
     Operator,
-    /// Somebody who has called the agent, now or before its restart.
+    /// An API caller, during this run of the agent or before a restart.
     Caller,
 }
 
-/// Why an agent does not take a definition.
+/// Why an agent rejects a definition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum Refused {
-    /// An id is needed to find the check again.
+    /// The check has no ID.
     #[error("a check needs an id")]
     Nameless,
-    /// The operator has not allowed scripts.
+    /// The operator has not enabled script checks.
     #[error("this agent does not run scripts: its configuration does not allow them")]
     ScriptsOff,
-    /// Callers never define scripts.
+    /// API callers may never define script checks.
     #[error("this agent runs only the scripts that its own configuration files define")]
     CallersScript,
     /// A script without a program.
     #[error("a script needs the program that it runs")]
     NoProgram,
-    /// A time that must be there is zero.
+    /// A required duration is zero.
     #[error("the {0} of this check must be longer than zero")]
     Timeless(&'static str),
 }
 
-/// The shortest interval. Checks of a host must not become its main work.
+/// The minimum interval, so that checks do not become the host's main load.
 pub const INTERVAL_MIN: Duration = Duration::from_secs(1);
 
-/// The shortest time after which a critical instance is deregistered: some restarts take as long.
+/// The minimum time before a critical instance is deregistered. Some restarts take this long.
 pub const DEREGISTER_MIN: Duration = Duration::from_secs(60);
 
-/// The longest time-out. A run that takes longer says nothing about now.
+/// The maximum timeout. The result of a longer run would be stale.
 pub const TIMEOUT_MAX: Duration = Duration::from_secs(24 * 3600);
 
-/// For a run over the network, unless its definition says something else.
+/// Default timeout of a network check.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// For a script, unless its definition says something else.
+/// Default timeout of a script check.
 const SCRIPT_TIMEOUT: Duration = Duration::from_secs(30);

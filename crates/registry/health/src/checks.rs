@@ -1,4 +1,4 @@
-//! The checks of one host: runs them in turn, and makes of what they find a status for each.
+//! The checks of one host: schedules their runs and derives each check's status from the results.
 
 use crate::thresholds::Streak;
 use crate::turns::{Id, Turn, Turns};
@@ -11,38 +11,39 @@ use std::time::Duration;
 
 /// The checks of one host.
 ///
-/// # For its host
+/// # The host's duties
 ///
-/// 1. Make an [`Accepted`] of each definition, and give it as [`Input::Defined`]. Write
-///    [`finding`](Checks::finding) into the registry's record of the check, so that one that is
-///    defined again does not lose its status for a moment.
-/// 2. Perform all [`Output`]s in order. Each run must end with [`Input::Ended`], whatever happens.
-/// 3. Give it [`Input::TimerExpired`] when the [`deadline`](Machine::deadline) has come.
-/// 4. Tell it by [`Input::Seen`] how its [`subjects`](Checks::subjects) are: when an alias is
-///    defined, and at each change.
+/// 1. Validate each definition into an [`Accepted`] and pass it as [`Input::Defined`]. Write
+///    [`finding`](Checks::finding) into the check's registry record, so that a redefined check does
+///    not briefly lose its status.
+/// 2. Perform all [`Output`]s in order. Every run must end with [`Input::Ended`], even on failure.
+/// 3. Pass [`Input::TimerExpired`] when the [`deadline`](Machine::deadline) is reached.
+/// 4. Report the health of the [`subjects`](Checks::subjects) with [`Input::Seen`], when an alias
+///    check is defined and on every change.
 #[derive(Clone, Debug)]
 pub struct Checks {
     config: Config,
     rng: Rng,
-    /// Makes hosts with equal checks run them at different times.
+    /// Makes hosts with identical checks run them at different times.
     salt: u64,
     checks: BTreeMap<Id, Check>,
     turns: Turns,
     last_run: RunId,
-    /// When to look for instances that were critical for too long; `None` if there can't be any.
+    /// When to next sweep for instances that have been critical for too long; `None` if there are
+    /// no candidates.
     sweep: Option<Time>,
 }
 
-/// How checks run.
+/// Scheduler configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Config {
-    /// So many run at the same time. The others wait, and those that wait the longest come first.
-    /// A run over the network needs one open file, and a script two and a process.
+    /// Maximum number of concurrent runs. Further checks queue, and the longest-waiting check runs
+    /// first. A network check needs one file descriptor; a script needs two and a process.
     pub runs_max: usize,
 }
 
 impl Default for Config {
-    /// A quarter of the 1,024 files that a process can usually open.
+    /// A quarter of the usual limit of 1,024 open files per process.
     fn default() -> Config {
         Config { runs_max: 256 }
     }
@@ -53,9 +54,9 @@ struct Check {
     accepted: Accepted,
     streak: Streak,
     finding: Finding,
-    /// Since when runs or reports say that it is critical. What it begins with does not count.
+    /// Since when runs or reports have found the check critical. The initial status does not count.
     critical_since: Option<Time>,
-    /// Whether its run or its provider has got more time already, because this agent had stalled.
+    /// Whether the run or the TTL has already been extended because this agent stalled.
     is_excused: bool,
 }
 
@@ -84,9 +85,9 @@ impl Machine for Checks {
     }
 }
 
-/// What its host asks.
+/// Construction and queries.
 impl Checks {
-    /// A host without checks.
+    /// Creates a scheduler with no checks.
     #[must_use]
     pub fn new(config: Config, mut rng: Rng) -> Checks {
         assert!(config.runs_max > 0, "no check could ever run");
@@ -101,19 +102,19 @@ impl Checks {
         }
     }
 
-    /// How a check is; `None` if there is no such check.
+    /// A check's current status and output; `None` if there is no such check.
     #[must_use]
     pub fn finding(&self, id: &str) -> Option<&Finding> {
         self.checks.get(id).map(|check| &check.finding)
     }
 
-    /// What a check does; `None` if there is no such check.
+    /// A check's definition; `None` if there is no such check.
     #[must_use]
     pub fn definition(&self, id: &str) -> Option<&Accepted> {
         self.checks.get(id).map(|check| &check.accepted)
     }
 
-    /// Whom checks follow.
+    /// The nodes and instances that alias checks mirror.
     #[must_use]
     pub fn subjects(&self) -> BTreeSet<Subject> {
         self.checks.values().filter_map(|check| check.accepted.kind.subject()).collect()
@@ -217,9 +218,9 @@ impl Checks {
     }
 }
 
-/// What they share.
+/// Helpers shared by the input handlers.
 impl Checks {
-    /// Starts as many runs as there are places.
+    /// Starts queued runs, up to the concurrency limit.
     fn fill(&mut self, now: Time, out: &mut Vec<Output>) {
         while self.turns.running() < self.config.runs_max
             && let Some(id) = self.turns.next()
@@ -246,7 +247,7 @@ impl Checks {
         }
     }
 
-    /// Takes what counts from now on, and tells it.
+    /// Stores a check's new status and output, and reports them.
     fn find(&mut self, now: Time, id: &Id, mut finding: Finding, out: &mut Vec<Output>) {
         finding.output.truncate(finding.output.floor_char_boundary(OUTPUT_MAX));
         let check = self.checks.get_mut(id).expect("what has a turn is there");
@@ -262,7 +263,7 @@ impl Checks {
         out.push(Output::Found { check: id.to_string(), finding });
     }
 
-    /// Each instance that was critical for too long, once.
+    /// Emits one `Deregister` for each instance that has been critical for too long.
     fn deregister(&mut self, now: Time, out: &mut Vec<Output>) {
         let mut gone = BTreeSet::new();
         for (id, check) in &self.checks {
@@ -282,15 +283,16 @@ impl Check {
         Check { accepted, streak: Streak::New, finding, critical_since: None, is_excused: false }
     }
 
-    /// The instance that is to be deregistered, and when, if nothing changes.
+    /// The instance to deregister if the check stays critical, and when.
     fn condemned_at(&self) -> Option<(&str, Time)> {
         let service = self.accepted.service.as_deref()?;
         Some((service, self.critical_since? + self.accepted.deregister_after?))
     }
 }
 
-/// When a check runs next. Its id decides where in each interval that is, so that the checks of a
-/// host are spread evenly however they are defined; a little chance keeps two from meeting always.
+/// When a check runs next. A hash of its ID sets its offset within the interval, so a host's checks
+/// are spread evenly regardless of when they were defined. Random jitter keeps two checks from
+/// always coinciding.
 fn next_slot(rng: &mut Rng, salt: u64, now: Time, check: &Accepted) -> Time {
     let interval = u64::try_from(check.interval.as_nanos()).unwrap_or(u64::MAX);
     let hash = check.id.bytes().fold(salt, |hash, b| (hash ^ u64::from(b)).wrapping_mul(FNV));
@@ -310,13 +312,13 @@ fn missing(subject: &Subject) -> Finding {
     })
 }
 
-/// What a provider's silence means, after what it has said last.
+/// The finding for an expired TTL, given the last reported output.
 fn expired(last: &str) -> Finding {
     if last.is_empty() {
         return critical("TTL expired");
     }
     if last.starts_with("TTL expired") {
-        // It has been defined anew since, and nobody has reported.
+        // The check was redefined after it expired, and there has been no report since.
         return critical(last);
     }
     critical(&format!("TTL expired (last output before timeout follows): {last}"))
@@ -332,19 +334,19 @@ fn cancel(turn: Option<Turn>, out: &mut Vec<Output>) {
     }
 }
 
-/// Between two looks for instances that were critical for too long.
+/// Interval between sweeps for instances that have been critical for too long.
 pub const SWEEP: Duration = Duration::from_secs(30);
 
-/// How much later than its time-out a run may end. After that its host has lost it.
+/// Grace period after a run's timeout. After it, the host is assumed to have lost the run.
 const GRACE: Duration = Duration::from_secs(5);
 
-/// An agent whose timer is later than this has stalled. Reports and findings may lie in its sockets,
-/// so it blames nobody for its own silence: runs and providers get more time once, and instances
-/// another sweep.
+/// If the timer fires later than this, the agent itself has stalled. Reports and results may still
+/// be waiting in its sockets, so it fails no check yet: runs and TTLs are extended once, and
+/// deregistration waits for the next sweep.
 const LATENESS: Duration = Duration::from_secs(2);
 
-/// A run is late by a random time of at most this share of its interval.
+/// Each run is delayed by a random time of at most its interval divided by this.
 const JITTER: u64 = 16;
 
-/// The prime of the FNV-1a hash for 64 bits.
+/// The 64-bit FNV-1a prime.
 const FNV: u64 = 0x0000_0100_0000_01b3;

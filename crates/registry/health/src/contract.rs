@@ -1,82 +1,84 @@
-//! What a host tells its checks, and what they command.
+//! The inputs and outputs of the check scheduler.
 
 use crate::Accepted;
 use registry::model::Status;
 
-/// Facts.
+/// Events that the host passes to the scheduler.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Input {
-    /// The deadline has come.
+    /// The deadline has been reached.
     TimerExpired,
-    /// A check is defined, for the first time or again. One that is defined again keeps its status
-    /// until it has run. It goes on as if nothing had happened if it looks at the same thing, for the
-    /// same instance and as often.
+    /// A check is defined or redefined. A redefined check keeps its status until its next run. If
+    /// its kind, instance and interval are unchanged, it also keeps its schedule and any run in
+    /// progress.
     Defined(Accepted),
-    /// A check, by its id, is not wanted any more.
+    /// The check with this ID is removed.
     Removed(String),
-    /// A run has ended. Nothing happens if the run is not the check's current one.
+    /// A run has ended. Ignored unless it is the check's current run.
     Ended {
-        /// Which one.
+        /// The run's ID.
         run: RunId,
-        /// What it has found.
+        /// The run's result.
         finding: Finding,
     },
-    /// The provider of a check with a TTL says how things are. Other checks take no reports.
+    /// The provider of a TTL check reports its status. Ignored for other kinds of check.
     Reported {
         /// The check's id.
         check: String,
-        /// What the provider says.
+        /// The reported status and output.
         finding: Finding,
     },
-    /// How something is that checks may follow ([`Kind::Alias`](crate::Kind::Alias)).
+    /// The health of a node or instance that alias checks may mirror
+    /// ([`Kind::Alias`](crate::Kind::Alias)).
     Seen {
-        /// Who it is.
+        /// The node or instance.
         subject: Subject,
-        /// The worst of its checks and of its host's; `None` if there is no such subject.
+        /// The worst result among the subject's checks and its host's checks; `None` if the subject
+        /// does not exist.
         finding: Option<Finding>,
     },
 }
 
-/// Commands.
+/// Commands for the host to perform.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Output {
-    /// Runs a check now, and tells by [`Input::Ended`] what it has found.
+    /// Run a check now, and report the result with [`Input::Ended`].
     Run {
-        /// Comes back with the finding.
+        /// The ID to pass back with the result.
         run: RunId,
-        /// What to do.
+        /// The check to run.
         check: Accepted,
     },
-    /// Ends a run at once. Nobody wants its finding any more.
+    /// Abort a run immediately. Its result is no longer needed.
     Cancel(RunId),
-    /// How a check is now, for the registry. It comes after each run and report, since the output
-    /// can be new although the status is not.
+    /// A check's current state, for the registry. Emitted after every run and report, because the
+    /// output can change even if the status does not.
     Found {
         /// The check's id.
         check: String,
-        /// The status by its thresholds, with the output of the last run.
+        /// The status after thresholds are applied, with the output of the last run.
         finding: Finding,
     },
-    /// An instance was critical for too long, and is to be deregistered with all its checks. It is
-    /// repeated after [`SWEEP`](crate::SWEEP) if that does not happen.
+    /// Deregister an instance and all its checks, because it has been critical for too long.
+    /// Repeated every [`SWEEP`](crate::SWEEP) until the host does so.
     Deregister {
         /// The instance's id.
         service: String,
-        /// The check that says so.
+        /// The check that triggered the deregistration.
         check: String,
     },
 }
 
-/// Names a run. No two runs of a [`Checks`](crate::Checks) have the same.
+/// Identifies a run. Unique within a [`Checks`](crate::Checks).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RunId(pub u64);
 
-/// What a run or a provider has found.
+/// The result of a run, or a provider's report.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
-    /// How things are.
+    /// The health status.
     pub status: Status,
-    /// For people. What goes beyond [`OUTPUT_MAX`](registry::model::OUTPUT_MAX) is cut off.
+    /// Human-readable output, truncated to [`OUTPUT_MAX`](registry::model::OUTPUT_MAX).
     pub output: String,
 }
 

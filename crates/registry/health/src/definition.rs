@@ -1,4 +1,4 @@
-//! What a provider wants to have checked, and how.
+//! Check definitions: what to check, and how.
 
 use crate::Subject;
 use minicbor::{Decode, Encode};
@@ -8,71 +8,71 @@ use std::time::Duration;
 /// A check of a host, or of an instance on it.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Definition {
-    /// Names it among the checks of its host.
+    /// The check's ID, unique on its host.
     #[n(0)]
     pub id: String,
-    /// For people.
+    /// A human-readable name.
     #[n(1)]
     pub name: String,
-    /// The instance that it judges; `None` if it judges the whole host.
+    /// The instance that is checked; `None` for a check of the whole host.
     #[n(2)]
     pub service: Option<String>,
-    /// What its provider says of it.
+    /// Free-form notes from the provider.
     #[n(3)]
     pub notes: String,
-    /// How it looks.
+    /// The check's type and target.
     #[n(4)]
     pub kind: Kind,
-    /// From one run to the next. Without meaning for those that do not run by themselves.
+    /// Time between runs. Ignored for TTL and alias checks.
     #[n(5)]
     pub interval: Duration,
-    /// For one run; zero for the default of its kind.
+    /// Timeout of one run; zero selects the default for the check's kind.
     #[n(6)]
     pub timeout: Duration,
-    /// What counts until the first run has ended.
+    /// The status until the first run has ended.
     #[n(7)]
     pub initial: Status,
-    /// So many runs in a row must succeed before it passes; 0 is as 1.
+    /// Consecutive successes needed before the check passes; 0 means 1.
     #[n(8)]
     pub successes: u32,
-    /// So many runs in a row must fail before it warns. It never does if that is not less than
-    /// `failures`, or 0.
+    /// Consecutive failures needed before the status becomes warning. There is no warning stage if
+    /// this is 0 or at least `failures`.
     #[n(9)]
     pub failures_before_warning: u32,
-    /// So many runs in a row must fail before it is critical; 0 is as 1.
+    /// Consecutive failures needed before the status becomes critical; 0 means 1.
     #[n(10)]
     pub failures: u32,
-    /// Its instance is deregistered after it was critical for so long.
+    /// The instance is deregistered after the check has been critical for this long.
     #[n(11)]
     pub deregister_after: Option<Duration>,
 }
 
-/// How a check finds out.
+/// The type of a check, with its parameters.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Kind {
-    /// It passes with a status of 200 to 299, and warns with 429.
+    /// An HTTP request. Status codes 200 to 299 pass, and 429 is a warning.
     #[n(0)]
     Http {
-        /// With `http` or `https`.
+        /// An `http` or `https` URL.
         #[n(0)]
         url: String,
-        /// Such as `GET`.
+        /// The request method, such as `GET`.
         #[n(1)]
         method: String,
-        /// In their order. A name can come several times.
+        /// The request headers, in order. A name may repeat.
         #[n(2)]
         headers: Vec<(String, String)>,
-        /// Of the request.
+        /// The request body.
         #[n(3)]
         body: String,
-        /// Whether redirections are followed.
+        /// Whether redirects are followed.
         #[n(4)]
         follows: bool,
-        /// How a certificate is checked.
+        /// How the server's certificate is verified.
         #[n(5)]
         tls: Tls,
     },
-    /// It passes if a connection is accepted.
+    /// A TCP connection attempt. Passes if the connection is accepted.
     #[n(1)]
     Tcp {
         /// Host and port.
@@ -82,37 +82,37 @@ pub enum Kind {
         #[n(1)]
         tls: Option<Tls>,
     },
-    /// It passes if anything comes back for an empty datagram.
+    /// An empty UDP datagram. Passes if there is any response.
     #[n(2)]
     Udp {
         /// Host and port.
         #[n(0)]
         address: String,
     },
-    /// gRPC's own health protocol.
+    /// The standard gRPC health checking protocol.
     #[n(3)]
     Grpc {
         /// Host and port.
         #[n(0)]
         address: String,
-        /// Which of its services; empty for the whole server.
+        /// The gRPC service to query; empty for the whole server.
         #[n(1)]
         service: String,
         /// `None` for a plain connection.
         #[n(2)]
         tls: Option<Tls>,
     },
-    /// A command: it passes with exit code 0, and warns with 1.
+    /// A command. Exit code 0 passes, and 1 is a warning.
     #[n(4)]
     Script {
         /// The program, and its arguments.
         #[n(0)]
         args: Vec<String>,
     },
-    /// Its provider reports, at least once in this time.
+    /// The provider reports the status itself, at least once per this duration.
     #[n(5)]
     Ttl(#[n(0)] Duration),
-    /// It is as another host or instance is.
+    /// Mirrors the health of another host or instance.
     #[n(6)]
     Alias {
         /// The host; `None` for this one.
@@ -125,7 +125,7 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// Whom the check follows, if it is an alias.
+    /// The host or instance that the check mirrors, if it is an alias.
     #[must_use]
     pub fn subject(&self) -> Option<Subject> {
         match self {
@@ -142,13 +142,13 @@ impl Kind {
     }
 }
 
-/// How the certificate of a server is checked.
+/// How a server's certificate is verified.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Tls {
-    /// The name that it must have; empty for that of the address.
+    /// The name that the certificate must match; if empty, the host from the address.
     #[n(0)]
     pub server_name: String,
-    /// Whether any certificate will do.
+    /// Whether any certificate is accepted.
     #[n(1)]
     pub skips_verification: bool,
 }

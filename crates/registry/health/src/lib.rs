@@ -1,9 +1,13 @@
 //! Health checks: when they run, and what their results mean.
 //!
-//! [`Checks`] has those of one host. It says which check is to run now, and its host runs it and
-//! tells how that ended. Modules, from what comes in: `definition` is what a provider wants,
-//! `accepted` what the agent takes of it, `turns` knows whose turn it is, `thresholds` makes a
-//! status of several runs, and `checks` joins them.
+//! [`Checks`] schedules the checks of one host. It says which check to run now; the host runs it
+//! and reports the result. The modules, in the order of the data flow: `definition` describes a
+//! check, `accepted` validates it, `turns` schedules runs, `thresholds` derives a status from
+//! consecutive results, and `checks` ties them together.
+//!
+//! # Invariants
+//! - This crate never opens a connection or starts a process.
+//! - A script check from an API caller is never accepted.
 
 mod accepted;
 mod checks;

@@ -1,4 +1,4 @@
-//! The checks of a host that the test plays.
+//! Tests of the scheduler, with the test acting as its host.
 
 mod random;
 mod turns;
@@ -11,7 +11,7 @@ use base::{Machine, Rng, Time};
 use registry::model::{OUTPUT_MAX, Status};
 use std::time::Duration;
 
-/// A host, and what its checks have commanded.
+/// A test host: the scheduler, a clock, and the scheduler's outputs.
 struct Lab {
     checks: Checks,
     now: Time,
@@ -33,7 +33,7 @@ impl Lab {
         self.give(Input::Defined(accept(definition)))
     }
 
-    /// Waits until the checks want something, for as long as that takes.
+    /// Advances time until the scheduler produces output.
     fn next(&mut self) -> Vec<Output> {
         for _ in 0..100 {
             self.now = self.checks.deadline().expect("it waits for something").max(self.now);
@@ -45,7 +45,7 @@ impl Lab {
         panic!("nothing happens any more");
     }
 
-    /// Waits for this time, and returns what happens until then.
+    /// Advances time by `time`, and returns all outputs on the way.
     fn wait(&mut self, time: Duration) -> Vec<Output> {
         let end = self.now + time;
         let mut all = Vec::new();
@@ -58,7 +58,7 @@ impl Lab {
         all
     }
 
-    /// Waits for the next run, lets it find this, and returns what counts then.
+    /// Waits for the next run, ends it with `status`, and returns the check's resulting status.
     fn run(&mut self, status: Status) -> Status {
         let run = loop {
             if let Some(run) = self.next().iter().find_map(run_of) {
@@ -114,14 +114,14 @@ fn it_takes_so_many_runs_in_a_row_to_change_a_status() {
     let mut lab = Lab::new(9);
     lab.define(Definition { successes: 3, failures_before_warning: 2, failures: 4, ..tcp("web") });
     let runs = [
-        (Status::Passing, Status::Passing), // the first one decides alone
+        (Status::Passing, Status::Passing), // the first run ignores thresholds
         (Status::Critical, Status::Passing),
         (Status::Critical, Status::Warning),
         (Status::Critical, Status::Warning),
         (Status::Critical, Status::Critical),
         (Status::Passing, Status::Critical),
         (Status::Warning, Status::Critical),
-        (Status::Critical, Status::Critical), // it does not get better by failing
+        (Status::Critical, Status::Critical), // a failure never improves the status
         (Status::Critical, Status::Critical),
         (Status::Passing, Status::Critical),
         (Status::Passing, Status::Critical),

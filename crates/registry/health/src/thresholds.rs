@@ -1,12 +1,13 @@
-//! Thresholds: how many runs in a row it takes to change a status.
+//! Thresholds: how many consecutive runs it takes to change a status.
 //!
-//! The first run decides alone, and so do those after it until one contradicts them. A warning is a
-//! success: the service works. Deviation from Consul: a run that fails never makes a status better.
+//! The first run sets the status regardless of thresholds, and so do the following runs until one
+//! has the opposite outcome. A warning counts as a success, because the service works. Deviation
+//! from Consul: a failed run never improves the status.
 
 use crate::Definition;
 use registry::model::Status;
 
-/// How many runs in a row have had the same outcome.
+/// How many consecutive runs have had the same outcome.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Streak {
     /// No run has ended yet.
@@ -16,7 +17,7 @@ pub(crate) enum Streak {
 }
 
 impl Streak {
-    /// Counts a run, and returns the status that follows, given the one until now.
+    /// Counts a run, and returns the new status given the current one.
     pub(crate) fn judge(&mut self, check: &Definition, status: Status, found: Status) -> Status {
         let is_first = *self == Streak::New;
         match found {

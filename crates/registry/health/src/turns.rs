@@ -1,8 +1,7 @@
-//! Whose turn it is: which checks wait for their time, for a place among the runs, or run.
+//! The run schedule: which checks are sleeping, queued for a run slot, or running.
 //!
-//! Invariants: a check has one turn at most, so it never runs twice at the same time. Who waits the
-//! longest for a place gets the next one, so slow checks delay others and never keep them from
-//! running.
+//! Invariants: a check has at most one turn, so its runs never overlap. A free slot goes to the
+//! check that has waited longest, so slow checks can delay other checks but never starve them.
 
 use crate::RunId;
 use base::Time;
@@ -12,30 +11,30 @@ use std::sync::Arc;
 /// A check's id.
 pub(crate) type Id = Arc<str>;
 
-/// What a check waits for.
+/// The scheduling state of a check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Turn {
-    /// Its time.
+    /// Sleeping until this time.
     Sleeps(Time),
-    /// A place, since then.
+    /// Queued for a run slot since this time.
     Queues(Time),
-    /// The end of its run, until then at the latest.
+    /// Running, with the deadline of the run.
     Runs(RunId, Time),
 }
 
-/// The turns of all checks.
+/// The scheduling state of all checks.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Turns {
     turns: BTreeMap<Id, Turn>,
-    /// Those that sleep or run, by when that is over.
+    /// Sleeping and running checks, ordered by deadline.
     alarms: BTreeSet<(Time, Id)>,
-    /// Those that queue, the first one first.
+    /// Queued checks, longest-waiting first.
     queue: BTreeSet<(Time, Id)>,
     runs: BTreeMap<RunId, Id>,
 }
 
 impl Turns {
-    /// Gives a check this turn, and returns the one that it had.
+    /// Sets a check's turn, and returns its previous one.
     pub(crate) fn set(&mut self, id: &Id, turn: Turn) -> Option<Turn> {
         let old = self.clear(id);
         match turn {
@@ -54,7 +53,7 @@ impl Turns {
         old
     }
 
-    /// Takes a check's turn away.
+    /// Removes a check's turn.
     pub(crate) fn clear(&mut self, id: &Id) -> Option<Turn> {
         let old = self.turns.remove(id)?;
         match old {
@@ -72,17 +71,17 @@ impl Turns {
         Some(old)
     }
 
-    /// The check that this run is of, if it is still under way.
+    /// The check that a run belongs to, if the run is still in progress.
     pub(crate) fn runs(&self, run: RunId) -> Option<Id> {
         self.runs.get(&run).cloned()
     }
 
-    /// How many run.
+    /// Number of runs in progress.
     pub(crate) fn running(&self) -> usize {
         self.runs.len()
     }
 
-    /// The check that waits the longest for a place.
+    /// The check that has waited longest for a slot.
     pub(crate) fn next(&self) -> Option<Id> {
         self.queue.first().map(|(_, id)| Arc::clone(id))
     }
@@ -91,7 +90,7 @@ impl Turns {
         self.alarms.first().map(|(at, _)| *at)
     }
 
-    /// Takes the first turn that is over at `now` because of the time.
+    /// Removes and returns the earliest turn whose deadline has been reached at `now`.
     pub(crate) fn expired(&mut self, now: Time) -> Option<(Id, Turn)> {
         let (_, id) = self.alarms.first().filter(|(at, _)| *at <= now)?;
         let id = Arc::clone(id);

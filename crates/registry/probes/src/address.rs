@@ -1,6 +1,7 @@
-//! Hosts with ports, as definitions write them: `web-1:80`, `[::1]:80`, or `:80` for this host.
+//! Parses `host:port` addresses in check definitions: `web-1:80`, `[::1]:80`, or `:80` for
+//! localhost.
 
-/// Where to connect to.
+/// A host and port to connect to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Address {
     /// A name or an IP address, without brackets.

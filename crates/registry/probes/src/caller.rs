@@ -1,4 +1,4 @@
-//! Sends requests to services that take part in transactions, and keeps the connections open.
+//! An HTTP client with keep-alive, for calling services that participate in transactions.
 
 use crate::connect::Secure;
 use crate::http::{self, explain};
@@ -14,43 +14,43 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-/// A request that may safely arrive twice.
+/// An idempotent request: it may be delivered twice.
 #[derive(Clone, Copy, Debug)]
 pub struct Call<'a> {
-    /// Where to.
+    /// The request URL.
     pub url: &'a str,
-    /// Such as `POST`.
+    /// The request method, such as `POST`.
     pub method: &'a str,
-    /// Names and values.
+    /// Header names and values.
     pub headers: &'a [(String, String)],
-    /// What to send.
+    /// The request body.
     pub body: &'a str,
-    /// How long it may take.
+    /// The timeout.
     pub time: Duration,
 }
 
-/// An HTTP/1.1 client with a pool of connections.
+/// An HTTP/1.1 client with a connection pool.
 #[derive(Debug)]
 pub struct Caller {
     trust: Trust,
     idle: Mutex<Idle>,
 }
 
-/// Connections by scheme and host, each with the time of its last use.
+/// Idle connections by scheme and host, each with the time of its last use.
 type Idle = BTreeMap<(bool, String), Vec<(SendRequest<String>, Instant)>>;
 
 impl Caller {
-    /// A client without connections.
+    /// Creates a client with an empty pool.
     #[must_use]
     pub fn new(trust: Trust) -> Caller {
         Caller { trust, idle: Mutex::default() }
     }
 
-    /// Sends a request, and returns the status and the first 4 KiB of the body. It follows no
-    /// redirection.
+    /// Sends a request, and returns the status code and the first 4 KiB of the body. Redirects are
+    /// not followed.
     ///
     /// # Errors
-    /// Why there is no answer. The text has no credentials.
+    /// If there is no response. The error text gives the reason, with credentials redacted.
     pub async fn call(&self, call: &Call<'_>) -> Result<(u16, String), String> {
         let (target, limit) = (Target::parse(call.url)?, Limit::new(call.time));
         let method = Method::from_bytes(call.method.as_bytes());
@@ -63,7 +63,7 @@ impl Caller {
         };
         let origin = (target.is_secure, target.host.clone());
         let send = async {
-            // The service may have closed an idle connection just now.
+            // The service may have just closed the idle connection; then retry on a new one.
             if let Some(mut sender) = self.take(&origin)
                 && sender.ready().await.is_ok()
                 && let Ok(response) = sender.send_request(request()).await
@@ -92,7 +92,7 @@ impl Caller {
     async fn open(&self, target: &Target) -> Result<SendRequest<String>, String> {
         let secure = Secure { tls: &Tls::default(), trust: &self.trust, protocol: "http/1.1" };
         let (sender, connection) = http::open(target, secure).await?;
-        // It ends with its sender.
+        // The task ends when `sender` is dropped.
         tokio::spawn(connection);
         Ok(sender)
     }
@@ -109,7 +109,8 @@ impl Caller {
     }
 }
 
-/// Idle connections to one host.
+/// Maximum number of idle connections per host.
 const IDLE_MAX: usize = 256;
-/// Short, because a firewall may drop an idle connection silently, and a call would time out.
+/// Idle timeout. It is short because a firewall may silently drop an idle connection, and the next
+/// call would time out.
 const KEEP_MAX: Duration = Duration::from_secs(5);

@@ -1,4 +1,4 @@
-//! Connections, plain or by TLS.
+//! Opens TCP connections, with or without TLS.
 
 use crate::Trust;
 use crate::address::Address;
@@ -8,21 +8,21 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::pki_types::ServerName;
 
-/// A connection of either kind.
+/// A plain or TLS connection.
 pub(crate) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
 
-/// How to connect by TLS.
+/// TLS parameters for a connection.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Secure<'a> {
     pub(crate) tls: &'a Tls,
     pub(crate) trust: &'a Trust,
-    /// The protocol inside, by its name in TLS; empty for none.
+    /// The ALPN protocol name; empty for none.
     pub(crate) protocol: &'a str,
 }
 
-/// Connects to one of the host's addresses. The caller limits the time.
+/// Connects to one of the host's addresses. The caller enforces the timeout.
 pub(crate) async fn connect(
     address: &Address,
     secure: Option<Secure<'_>>,

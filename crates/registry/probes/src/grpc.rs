@@ -1,4 +1,4 @@
-//! Asks a server how one of its services is, by gRPC's own health protocol.
+//! gRPC checks: queries a service's status with the standard gRPC health checking protocol.
 
 use crate::Trust;
 use crate::address::Address;
@@ -49,7 +49,8 @@ pub(crate) async fn run(
     }
 }
 
-/// The answer. Its status comes behind the message, or in its place if there was an error.
+/// Reads the response. The gRPC status is in the trailers, or in the headers if there was an error
+/// and no message.
 async fn read(response: Response<Incoming>) -> Result<Serving, String> {
     if response.status() != StatusCode::OK {
         return Err(format!("no answer of gRPC, but HTTP's {}", response.status()));
@@ -73,7 +74,7 @@ async fn read(response: Response<Incoming>) -> Result<Serving, String> {
     Err("the answer has no end".to_owned())
 }
 
-/// gRPC's status, if it is there.
+/// Interprets the `grpc-status` header, if present.
 fn judge(headers: &HeaderMap) -> Option<Result<(), String>> {
     let code = headers.get("grpc-status")?.to_str().unwrap_or("?");
     if code == "0" {
@@ -87,7 +88,7 @@ fn judge(headers: &HeaderMap) -> Option<Result<(), String>> {
     Some(Err(format!("gRPC's status {code}{name}{message}")))
 }
 
-/// The tasks of one connection. hyper starts them by itself.
+/// The background tasks that hyper spawns for one connection.
 #[derive(Clone, Debug, Default)]
 struct Tasks(Arc<Mutex<JoinSet<()>>>);
 
@@ -98,7 +99,7 @@ impl<F: Future<Output: Send> + Send + 'static> Executor<F> for Tasks {
     }
 }
 
-/// Ends all tasks, and with them the connection, when a run is over or dropped.
+/// Aborts all tasks, which closes the connection, when a run finishes or is dropped.
 struct End<'a>(&'a Tasks);
 
 impl Drop for End<'_> {
@@ -109,13 +110,14 @@ impl Drop for End<'_> {
 
 const METHOD: &str = "/grpc.health.v1.Health/Check";
 
-/// A response has two bytes behind its frame. This leaves room for fields of later versions.
+/// Maximum response size. A normal response has two bytes after its frame header; the rest allows
+/// for future fields.
 const MESSAGE_MAX: usize = 1024;
 
-/// The most bytes that the headers of an answer may have.
+/// Maximum size of the response headers, in bytes.
 const HEAD_MAX: u32 = 64 * 1024;
 
-/// gRPC's status codes by their numbers.
+/// Names of the gRPC status codes, indexed by code.
 const CODES: [&str; 17] = [
     "OK",
     "CANCELLED",

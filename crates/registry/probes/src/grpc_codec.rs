@@ -1,9 +1,9 @@
-//! The messages of gRPC's health protocol, `grpc.health.v1.Health/Check`.
+//! The messages of the gRPC health checking protocol, `grpc.health.v1.Health/Check`.
 //!
-//! The request has a string as its field 1, the response a number. Source: gRPC's
-//! `health/v1/health.proto`, and the encoding of Protocol Buffers.
+//! Field 1 is a string in the request and a number in the response. Source: gRPC's
+//! `health/v1/health.proto`, and the Protocol Buffers encoding.
 
-/// A request in gRPC's frame: a byte for no compression, and the length.
+/// Encodes a request as a gRPC frame: a zero byte for "uncompressed", the length, and the message.
 pub(crate) fn request(service: &str) -> Vec<u8> {
     let mut message = Vec::new();
     if !service.is_empty() {
@@ -18,7 +18,7 @@ pub(crate) fn request(service: &str) -> Vec<u8> {
     frame
 }
 
-/// How a service is, from a response in its frame.
+/// Decodes the serving status from a response frame.
 pub(crate) fn response(frame: &[u8]) -> Result<Serving, &'static str> {
     let Some((&[0, a, b, c, d], message)) = frame.split_first_chunk() else {
         return Err("the answer is no plain message of gRPC");
@@ -29,7 +29,7 @@ pub(crate) fn response(frame: &[u8]) -> Result<Serving, &'static str> {
     status(message).ok_or("the answer is damaged").map(Serving)
 }
 
-/// `ServingStatus`, by its number. Some of them have names.
+/// A numeric `ServingStatus`. Unknown values are preserved.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Serving(u64);
 
@@ -47,7 +47,7 @@ impl Serving {
     }
 }
 
-/// The last value of field 1, 0 if there is none. Fields of later versions are skipped.
+/// The last value of field 1, or 0 if it is absent. Unknown fields are skipped.
 fn status(mut message: &[u8]) -> Option<u64> {
     let mut status = 0;
     while !message.is_empty() {
@@ -144,7 +144,7 @@ mod tests {
         for _ in 0..200_000 {
             let length = rng.below(14) as usize;
             let mut frame = vec![0, 0, 0, 0, length as u8];
-            // Small numbers are tags and lengths that mean something.
+            // Small bytes are likely to be valid tags and lengths.
             frame.extend((0..length).map(|_| {
                 let below = if rng.one_in(8) { 256 } else { 24 };
                 rng.below(below) as u8

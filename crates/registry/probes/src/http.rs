@@ -1,7 +1,8 @@
-//! Asks by HTTP/1.1. The status decides: 200 to 299 passes, 429 warns, all others are critical.
+//! HTTP/1.1 checks. The status code decides: 200 to 299 passes, 429 is a warning, and all others
+//! are critical.
 //!
-//! A body that stops or never ends changes nothing, once there is a status: what has come until then
-//! is kept.
+//! Once the status code has arrived, a stalled or endless body does not change the result. The part
+//! of the body received so far is kept.
 
 use crate::connect::{Secure, Stream, connect};
 use crate::secrets::Secrets;
@@ -20,7 +21,7 @@ use std::future::Future;
 use std::pin::pin;
 use tokio::time::{Instant, timeout_at};
 
-/// What to ask.
+/// The request that a check makes.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Ask<'a> {
     pub(crate) url: &'a str,
@@ -33,7 +34,7 @@ pub(crate) struct Ask<'a> {
 
 struct Answer {
     status: StatusCode,
-    /// Where it redirects to.
+    /// The redirect target, if any.
     location: Option<String>,
     body: String,
 }
@@ -87,7 +88,8 @@ fn judge(status: StatusCode) -> Status {
     }
 }
 
-/// The headers of a definition. Those that belong to the connection are made anew for each request.
+/// Parses a definition's headers. Connection and framing headers are dropped, because they are
+/// generated for each request.
 pub(crate) fn headers(pairs: &[(String, String)]) -> Result<HeaderMap, String> {
     let mut headers = HeaderMap::new();
     for (name, value) in pairs {
@@ -129,7 +131,7 @@ pub(crate) fn request(
     request
 }
 
-/// A connection, which sends requests only while it is polled.
+/// An open connection. It sends requests only while it is polled.
 type Opened = (http1::SendRequest<String>, http1::Connection<TokioIo<Box<dyn Stream>>, String>);
 
 pub(crate) async fn open(target: &Target, secure: Secure<'_>) -> Result<Opened, String> {
@@ -157,7 +159,7 @@ async fn exchange(
     beside(connection, conversation).await
 }
 
-/// The beginning of a body, as text.
+/// Reads the start of a body, as text.
 pub(crate) async fn read(mut body: Incoming, end: Instant) -> String {
     let mut bytes = Vec::new();
     while bytes.len() < OUTPUT_MAX
@@ -171,8 +173,8 @@ pub(crate) async fn read(mut body: Incoming, end: Instant) -> String {
     String::from_utf8_lossy(&bytes).into_owned()
 }
 
-/// Drives a connection for as long as a conversation on it takes. Both end together, so nothing of a
-/// run is left behind.
+/// Drives a connection until the exchange on it completes. Both end together, so a run leaves no
+/// task behind.
 async fn beside<T>(connection: impl Future, conversation: impl Future<Output = T>) -> T {
     let mut conversation = pin!(conversation);
     tokio::select! {
@@ -180,21 +182,22 @@ async fn beside<T>(connection: impl Future, conversation: impl Future<Output = T
         result = &mut conversation => return result,
         _ = connection => {}
     }
-    // What the connection has read before it ended is still to be taken.
+    // The connection has ended, but data that it had already read must still be consumed.
     conversation.await
 }
 
-/// hyper's own text is short, and the cause says what has happened.
+/// Formats an error with its cause, because hyper's own message says little.
 pub(crate) fn explain(error: &hyper::Error) -> String {
     let cause = std::error::Error::source(error);
     cause.map_or_else(|| error.to_string(), |cause| format!("{error}: {cause}"))
 }
 
-/// A service that redirects more often goes round in circles. Go's clients have the same limit.
+/// More redirects than this are treated as a loop. Go's HTTP client has the same limit.
 const REDIRECTIONS_MAX: usize = 10;
 
-/// The most bytes that the head of an answer may have.
+/// Maximum size of the response head, in bytes.
 const HEAD_MAX: usize = 64 * 1024;
 
-/// Operators know checks in their logs by the second name.
+/// The `User-Agent`. It includes Consul's, by which operators recognize health checks in their
+/// logs.
 const AGENT: &str = "Quorate (like Consul Health Check)";

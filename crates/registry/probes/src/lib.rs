@@ -1,9 +1,13 @@
-//! Runs health checks: asks services over the network, and starts scripts.
+//! Executes health checks: probes services over the network, and runs scripts.
 //!
-//! [`run`] does one run of one check and says what it has found. It has a module for each kind:
-//! `http`, `tcp`, `udp`, `grpc` with `grpc_codec`, and `script`. All of them end by the check's
-//! time-out, keep no more of an answer than the registry does, and connect to nobody but the host
-//! and port of the definition. A future that is dropped ends its run, with all of its processes.
+//! [`run`] runs one check once and returns the result. Each kind of check has a module: `http`,
+//! `tcp`, `udp`, `grpc` with `grpc_codec`, and `script`. None keeps more output than the registry
+//! stores. Dropping the future cancels the run and kills its processes.
+//!
+//! # Invariants
+//! - A check connects only to the server named in its definition.
+//! - A run never outlives its timeout.
+//! - Credentials from a definition never appear in the output.
 
 mod address;
 mod caller;
@@ -28,10 +32,11 @@ use std::future::Future;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
-/// Runs a check once. It needs a runtime of tokio with I/O and time.
+/// Runs a check once. Requires a tokio runtime with I/O and time enabled.
 ///
 /// # Panics
-/// If the check does not run by itself, as one with a TTL: [`health::Checks`] never asks for that.
+/// If the check is a TTL or alias check, which has nothing to run. [`health::Checks`] never
+/// requests such a run.
 pub async fn run(check: &Accepted, trust: &Trust) -> Finding {
     let limit = Limit::new(check.timeout);
     let (what, found) = match &check.kind {
@@ -59,12 +64,12 @@ pub async fn run(check: &Accepted, trust: &Trust) -> Finding {
     cut(Finding { status, output: format!("{what}: {text}") })
 }
 
-/// What a run says that could not find out more.
+/// The result of a run that failed with an error.
 fn critical(what: impl Display, error: impl Display) -> Finding {
     Finding { status: Status::Critical, output: format!("{what}: {error}") }
 }
 
-/// The time of a run.
+/// The timeout and deadline of a run.
 #[derive(Clone, Copy, Debug)]
 struct Limit {
     length: Duration,
@@ -76,7 +81,7 @@ impl Limit {
         Limit { length, end: Instant::now() + length }
     }
 
-    /// Gives up when the time is over. Errors are texts for people.
+    /// Runs `work`, and fails if the deadline passes first. Errors are human-readable text.
     async fn within<T>(self, work: impl Future<Output = Result<T, String>>) -> Result<T, String> {
         let result = timeout_at(self.end, work).await;
         result.unwrap_or_else(|_| Err(format!("timed out after {:?}", self.length)))

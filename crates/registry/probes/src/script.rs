@@ -1,11 +1,11 @@
-//! Runs a command: exit code 0 passes, 1 warns, and all others are critical.
+//! Script checks: exit code 0 passes, 1 is a warning, and all others are critical.
 //!
-//! It gets a process group of its own. All of that is killed when the command has ended, when its
-//! time is over, and when nobody waits for it any more. So a run leaves no processes behind, unless
-//! they have left the group themselves.
+//! The command runs in its own process group. The whole group is killed when the command exits,
+//! when it times out, and when the run is cancelled. A run therefore leaves no processes behind,
+//! except those that left the group themselves.
 //!
-//! A thread waits for its end. With tokio's own support for processes, each runtime would look at one
-//! shared place whenever it waits, also in a server that has no checks.
+//! A blocking thread waits for the exit. With tokio's `process` feature, every runtime would check
+//! shared global state each time it parks, even in a server that has no checks.
 
 use crate::critical;
 use health::Finding;
@@ -41,10 +41,10 @@ pub(crate) async fn run(args: &[String], limit: Duration) -> Finding {
     }
 }
 
-/// A command that runs.
+/// A running command.
 struct Script {
     group: Group,
-    /// Ready when the process has ended, and nobody has asked yet how.
+    /// Completes when the process has exited, without reaping it.
     end: JoinHandle<()>,
     out: pipe::Receiver,
     err: pipe::Receiver,
@@ -59,7 +59,7 @@ impl Script {
             .stderr(Stdio::piped())
             .process_group(0)
             .spawn()?;
-        // From here on it is killed if anything fails.
+        // From here on, any failure kills the process.
         let mut group = Group(Some(child));
         let child = group.0.as_mut().expect("it has just been started");
         let out = OwnedFd::from(child.stdout.take().expect("it is piped"));
@@ -67,7 +67,8 @@ impl Script {
         let leader = group.leader().ok_or(io::ErrorKind::NotFound)?;
         let end = spawn_blocking(move || {
             let only_look = WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
-            // An error says that it has been asked for already, as after a run that was given up.
+            // An error means that the process was already reaped, for example after a cancelled
+            // run.
             let look = || waitid(WaitId::Pid(leader), only_look).err();
             while look() == Some(rustix::io::Errno::INTR) {}
         });
@@ -75,7 +76,7 @@ impl Script {
         Ok(Script { group, end, out, err })
     }
 
-    /// Takes all that the script prints until it ends. It never waits for a full pipe.
+    /// Collects the script's output until it exits, so that the script never blocks on a full pipe.
     async fn listen(&mut self, tail: &mut Tail) -> io::Result<ExitStatus> {
         let Script { group, end, out, err } = self;
         let (mut first, mut second) = (vec![0; CHUNK], vec![0; CHUNK]);
@@ -93,7 +94,7 @@ impl Script {
                 }
                 ended = &mut *end, if exit.is_none() => {
                     ended.map_err(io::Error::other)?;
-                    // Others of the group may keep the pipes open.
+                    // Kill the rest of the group, which might keep the pipes open.
                     exit = Some(group.end()?);
                     rest = Instant::now() + REST;
                 }
@@ -115,12 +116,12 @@ fn judge(exit: ExitStatus, output: String) -> Finding {
     Finding { status, output }
 }
 
-/// How many bytes have come; 0 at the end, which an error is too.
+/// Returns the number of bytes read; 0 at end of file or on an error.
 async fn read(pipe: &mut (impl AsyncRead + Unpin), buffer: &mut [u8]) -> usize {
     pipe.read(buffer).await.unwrap_or(0)
 }
 
-/// The processes of a script.
+/// The process group of a script.
 struct Group(Option<Child>);
 
 impl Group {
@@ -129,16 +130,16 @@ impl Group {
         id.and_then(Pid::from_raw)
     }
 
-    /// Kills what is left of the group. Its leader's number is its own until somebody asks how it has
-    /// ended, so that comes last: then the number can soon be that of others.
+    /// Kills the remaining processes of the group. Must be called before the leader is reaped,
+    /// because after that its PID may be reused.
     fn kill(&self) {
         if let Some(leader) = self.leader() {
-            // An error says that nobody is left.
+            // An error means that no process is left.
             let _ = kill_process_group(leader, Signal::KILL);
         }
     }
 
-    /// How the leader has ended, which is certain by now. The others end with it.
+    /// Kills the rest of the group and reaps the leader, which has already exited.
     fn end(&mut self) -> io::Result<ExitStatus> {
         self.kill();
         self.0.take().ok_or(io::ErrorKind::NotFound)?.wait()
@@ -151,13 +152,13 @@ impl Drop for Group {
         if let Some(mut child) = self.0.take()
             && !matches!(child.try_wait(), Ok(Some(_)))
         {
-            // It stays in the table of processes until somebody asks how it has ended.
+            // Reap the process in the background, or it would remain a zombie.
             std::thread::spawn(move || drop(child.wait()));
         }
     }
 }
 
-/// The end of an output: that is where scripts say what went wrong.
+/// The tail of a script's output, which is where scripts usually report errors.
 #[derive(Debug, Default)]
 struct Tail {
     bytes: VecDeque<u8>,
@@ -178,21 +179,21 @@ impl Tail {
         if self.total == bytes.len() as u64 {
             return String::from_utf8_lossy(bytes).into_owned();
         }
-        // Half a character at the beginning is left out.
+        // Skip a partial UTF-8 character at the start.
         let start = bytes.iter().take(3).take_while(|byte| **byte & 0xc0 == 0x80).count();
         let text = String::from_utf8_lossy(&bytes[start..]);
         format!("the last {} of {} bytes:\n{text}", bytes.len(), self.total)
     }
 }
 
-/// What is kept, with room for what is said of it.
+/// Bytes of output to keep, leaving room for the explanatory prefix.
 const TAIL_MAX: usize = OUTPUT_MAX - 96;
 
-/// So much is read at once.
+/// Read buffer size.
 const CHUNK: usize = 4096;
 
-/// How long the pipes may stay open behind a script that has ended, by processes that have left its
-/// group.
+/// How long to keep reading after the script has exited, if processes that left its group hold the
+/// pipes open.
 const REST: Duration = Duration::from_millis(100);
 
 #[cfg(test)]

@@ -1,15 +1,15 @@
-//! Keeps credentials of a definition out of what the whole cluster can read.
+//! Redacts a definition's credentials from check output, which the whole cluster can read.
 //!
-//! A service may repeat them: many print the request in their answer.
+//! Many services echo the request in their response, credentials included.
 
 use crate::target::{Target, decoded};
 
-/// What must not be printed.
+/// The strings to redact.
 #[derive(Debug, Default)]
 pub(crate) struct Secrets(Vec<String>);
 
 impl Secrets {
-    /// Those of a URL, and of headers that are made for credentials.
+    /// Collects the secrets from a URL and from headers whose names suggest credentials.
     pub(crate) fn new(target: &Target, headers: &[(String, String)]) -> Secrets {
         let mut secrets = Vec::new();
         if let Some(user) = &target.user {
@@ -33,7 +33,8 @@ impl Secrets {
         Secrets(secrets)
     }
 
-    /// The text without them. The end may be the beginning of one, since texts are cut.
+    /// Redacts the secrets from `text`. A prefix of a secret at the very end is redacted too,
+    /// because the text may have been truncated.
     pub(crate) fn hide(&self, mut text: String) -> String {
         for secret in &self.0 {
             if text.contains(secret) {
@@ -59,8 +60,8 @@ fn is_secret(header: &str) -> bool {
 
 const HIDDEN: &str = "[hidden]";
 
-/// Shorter ones are words like `yes`. They would be hidden where they are no secrets, and show by
-/// that what they are.
+/// Minimum length of a secret. Shorter values are words like `yes`: redacting them in ordinary text
+/// would reveal what they are.
 const LENGTH_MIN: usize = 4;
 
 #[cfg(test)]

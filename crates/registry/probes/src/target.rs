@@ -1,7 +1,7 @@
-//! Where an HTTP check asks, and how a redirection leads on from there.
+//! The URL of an HTTP check, and how redirects are resolved against it.
 //!
-//! Invariant: what is printed has neither the user's name and password nor the query, which often has
-//! a token.
+//! Invariant: a printed URL contains neither the user name and password nor the query, which often
+//! holds a token.
 
 use crate::address::Address;
 use base64::Engine;
@@ -9,18 +9,18 @@ use base64::engine::general_purpose::STANDARD;
 use hyper::Uri;
 use std::fmt;
 
-/// A URL with `http` or `https`.
+/// An `http` or `https` URL.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Target {
     pub(crate) is_secure: bool,
     pub(crate) address: Address,
-    /// As it stands in the URL, with the port unless that is the usual one.
+    /// The host as written in the URL, with the port unless it is the scheme's default.
     pub(crate) host: String,
     /// Begins with a slash.
     pub(crate) path: String,
-    /// With its question mark; empty if there is none.
+    /// The query including its question mark; empty if there is none.
     pub(crate) query: String,
-    /// Name and password, as they stand in the URL.
+    /// User name and password, as written in the URL.
     pub(crate) user: Option<String>,
 }
 
@@ -57,8 +57,9 @@ impl Target {
         Some(format!("Basic {}", STANDARD.encode([&user, colon].concat())))
     }
 
-    /// Where a redirection leads to. That must be the same server, since checks connect to nobody
-    /// whom their definition does not name: the same port, or that of HTTPS in place of HTTP's.
+    /// Resolves a redirect. Checks connect only to the server in their definition, so the target
+    /// must have the same host and port. The one exception is an upgrade from HTTP on port 80 to
+    /// HTTPS on port 443.
     pub(crate) fn follow(&self, location: &str) -> Result<Target, String> {
         let url = self.join(location);
         let mut next = Target::parse(&url)
@@ -76,7 +77,7 @@ impl Target {
         Ok(next)
     }
 
-    /// The URL that a reference means here, after RFC 3986.
+    /// Resolves a URI reference against this URL, as in RFC 3986.
     fn join(&self, location: &str) -> String {
         let scheme = if self.is_secure { "https" } else { "http" };
         let location = location.split('#').next().unwrap_or_default();
@@ -105,7 +106,7 @@ impl fmt::Display for Target {
     }
 }
 
-/// A path without `.` and `..`.
+/// Removes `.` and `..` segments from a path.
 fn plain(path: &str) -> String {
     let mut parts = Vec::new();
     for part in path.split('/').skip(1) {
@@ -121,7 +122,7 @@ fn plain(path: &str) -> String {
     format!("/{}", parts.join("/"))
 }
 
-/// Bytes that stand as `%41` in a URL.
+/// Percent-decodes text (`%41`) into bytes.
 fn decode(text: &str) -> Vec<u8> {
     let mut bytes = Vec::new();
     let mut rest = text.as_bytes();
@@ -142,7 +143,7 @@ fn decode(text: &str) -> Vec<u8> {
     bytes
 }
 
-/// Text of which bytes were written as `%41`.
+/// Percent-decodes text (`%41`) into a string.
 pub(crate) fn decoded(text: &str) -> String {
     String::from_utf8_lossy(&decode(text)).into_owned()
 }
@@ -206,7 +207,7 @@ mod tests {
                 good += 1;
                 assert_eq!((&next.address, next.is_secure), (&from.address, false), "{to:?}");
                 assert!(next.path.starts_with('/'), "{to:?}");
-                // It panics if it cannot be asked.
+                // Panics if the target does not make a valid request.
                 crate::http::request(&next, &hyper::Method::GET, &hyper::HeaderMap::new(), "");
             }
         }

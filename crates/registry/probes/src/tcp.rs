@@ -1,4 +1,4 @@
-//! Whether a port accepts connections, and by TLS if that is asked.
+//! TCP checks: whether a port accepts connections and, if configured, completes a TLS handshake.
 
 use crate::Trust;
 use crate::address::Address;

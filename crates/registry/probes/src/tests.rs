@@ -1,4 +1,4 @@
-//! Checks of servers that the tests start on this host, good ones and bad ones.
+//! Runs checks against well-behaved and broken servers that the tests start locally.
 
 mod grpc;
 mod host;
@@ -17,12 +17,12 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::rustls::pki_types::PrivateKeyDer;
 use tokio_rustls::rustls::{RootCertStore, ServerConfig};
 
-/// Runs a check of this kind, with a time-out that only tests of silence reach.
+/// Runs a check of this kind, with a timeout that is not expected to expire.
 async fn check(kind: Kind) -> Finding {
     check_within(kind, Duration::from_secs(20), &Trust::roots(RootCertStore::empty())).await
 }
 
-/// The same, for servers that keep it waiting.
+/// Runs a check with a short timeout, for servers that do not respond.
 async fn check_briefly(kind: Kind) -> Finding {
     let trust = Trust::roots(RootCertStore::empty());
     check_within(kind, Duration::from_millis(300), &trust).await
@@ -52,7 +52,7 @@ fn definition(kind: Kind, timeout: Duration) -> Definition {
     }
 }
 
-/// Starts a server that treats each connection so.
+/// Starts a server that handles each connection with `talk`.
 async fn serve<F>(talk: impl Fn(TcpStream) -> F + Send + 'static) -> SocketAddr
 where
     F: Future<Output = ()> + Send + 'static,
@@ -67,13 +67,13 @@ where
     address
 }
 
-/// A port where nobody listens.
+/// An address with no listener.
 async fn closed() -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("there is a free port");
     listener.local_addr().expect("it is bound")
 }
 
-/// A server's side of TLS with a certificate for `localhost`, and who trusts that.
+/// A TLS server configuration with a certificate for `localhost`, and a `Trust` that accepts it.
 fn secure(protocols: &[&str]) -> (Arc<ServerConfig>, Trust) {
     let made = rcgen::generate_simple_self_signed(["localhost".to_owned()]).expect("a key");
     let certificate = made.cert.der().clone();

@@ -1,4 +1,4 @@
-//! Whom checks trust, when they connect by TLS.
+//! The CAs that checks trust for TLS connections.
 
 use health::Tls;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use tokio_rustls::rustls::{
     ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme,
 };
 
-/// The settings of TLS for all checks of an agent.
+/// The TLS settings for all checks of an agent.
 #[derive(Clone, Debug)]
 pub struct Trust {
     strict: ClientConfig,
@@ -19,17 +19,17 @@ pub struct Trust {
 }
 
 impl Trust {
-    /// Trusts whom the operating system trusts. That is nobody if it has no certificates, and then
-    /// each check by TLS says so.
+    /// Trusts the operating system's CAs. If it has none, every check that verifies certificates
+    /// fails with that error.
     #[must_use]
     pub fn system() -> Trust {
         let mut roots = RootCertStore::empty();
-        // One that cannot be read is not trusted, which harms nobody else.
+        // Skip unparsable certificates; the others remain usable.
         roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
         Trust::roots(roots)
     }
 
-    /// Trusts these authorities.
+    /// Trusts the given CAs.
     #[must_use]
     pub fn roots(roots: RootCertStore) -> Trust {
         let config = ClientConfig::builder_with_provider(provider())
@@ -40,7 +40,7 @@ impl Trust {
         Trust::new(config)
     }
 
-    /// Trusts as this configuration says, and shows its certificate if it has one.
+    /// Uses the given client configuration, including its client certificate if it has one.
     #[must_use]
     pub fn new(strict: ClientConfig) -> Trust {
         let mut lenient = strict.clone();
@@ -49,7 +49,7 @@ impl Trust {
         Trust { strict, lenient }
     }
 
-    /// For one connection that speaks this protocol, by its name in TLS.
+    /// The configuration for one connection, with `protocol` as its ALPN name.
     pub(crate) fn config(&self, tls: &Tls, protocol: &str) -> Arc<ClientConfig> {
         let config = if tls.skips_verification { &self.lenient } else { &self.strict };
         let mut config = config.clone();
@@ -61,12 +61,12 @@ impl Trust {
     }
 }
 
-/// The cryptography.
+/// The cryptography provider.
 pub(crate) fn provider() -> Arc<CryptoProvider> {
     Arc::new(tls::cryptography())
 }
 
-/// Takes any certificate, and still wants to see that the server has its key.
+/// Accepts any certificate, but still verifies that the server holds the matching private key.
 #[derive(Debug)]
 struct Anybody(Arc<CryptoProvider>);
 

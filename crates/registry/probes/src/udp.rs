@@ -1,6 +1,6 @@
-//! Whether anything comes back for an empty datagram.
+//! UDP checks: whether an empty datagram gets any response.
 //!
-//! Silence is a failure: nothing else tells a server that hangs from one that works.
+//! No response is a failure, because nothing else distinguishes a hung server from a working one.
 
 use crate::address::Address;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -20,7 +20,8 @@ pub(crate) async fn run(address: &str) -> Result<(), String> {
     Err(error)
 }
 
-/// Only the datagrams of this address get to the socket, and the errors of its host.
+/// Sends the probe on a connected socket, which receives only this address's datagrams and ICMP
+/// errors.
 async fn ask(to: SocketAddr) -> std::io::Result<()> {
     let any =
         if to.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };

@@ -1,7 +1,9 @@
-//! What 200,000 instances cost one agent: `cargo run --release -p registry --example measure_registry`.
+//! Measures what 200,000 instances cost one agent: `cargo run --release -p registry --example
+//! measure_registry`.
 //!
-//! 10,000 agents have 20 instances each, of as many services, with a check for each instance. Memory
-//! and time are those of the process as Linux counts them: others on the machine do not matter.
+//! There are 10,000 agents and 10,000 services. Each agent has 20 instances, with one check per
+//! instance. Memory and CPU time are those of this process as reported by Linux, so other load on
+//! the machine does not affect them.
 
 #![allow(clippy::unwrap_used, reason = "what is missing ends it")]
 
@@ -28,7 +30,7 @@ fn main() {
     }
     let took = cpu_time() - clock;
     println!("records of {AGENTS} agents with {EACH} instances each taken in {took:?}");
-    // The rumours' bytes are given back while the records are taken.
+    // The rumours' buffers are freed as their records are applied.
     println!("memory: {} MiB (with the rumours before: {})", mib(start), (before - start) / 1024);
 
     let names: Vec<String> = (0..AGENTS).map(|service| format!("service-{service}")).collect();
@@ -74,7 +76,7 @@ fn config(name: &str) -> Config {
     Config { rumour_max_bytes: 1 << 20, ..Config::new(name, 1) }
 }
 
-/// What an agent tells the others when it starts.
+/// The rumours that an agent gossips when it starts.
 fn rumours(agent: usize) -> Vec<Input> {
     let name = format!("host-{agent}.example.com");
     let mut registry = Registry::new(config(&name), NOW, Rng::new(1));
@@ -116,14 +118,14 @@ fn mib(start: usize) -> usize {
     (resident_kib() - start) / 1024
 }
 
-/// The memory of this process.
+/// The resident memory of this process, in KiB.
 fn resident_kib() -> usize {
     let status = std::fs::read_to_string("/proc/self/status").unwrap();
     let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).unwrap();
     line.trim().trim_end_matches(" kB").parse().unwrap()
 }
 
-/// For how long this thread has had a processor.
+/// The CPU time used by this thread.
 fn cpu_time() -> Duration {
     let stat = std::fs::read_to_string("/proc/self/schedstat").unwrap();
     Duration::from_nanos(stat.split(' ').next().unwrap().parse().unwrap())

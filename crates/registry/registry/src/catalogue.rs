@@ -1,8 +1,9 @@
-//! What all agents say: an [`Owner`] for each, and hashes that tell whether two agents know the same.
+//! The replicated state of all agents: an [`Owner`] for each, and hashes that show whether two
+//! agents have the same state.
 //!
-//! Owners lie in buckets by the hash of their names. Two agents that differ compare the hashes of
-//! their buckets first, and then only look into those that differ. Buckets and owners are behind
-//! `Arc`s, so that many simulated agents can share what is equal: see [`Pool`].
+//! Owners are grouped into buckets by the hash of their name. During anti-entropy, two agents first
+//! compare bucket hashes, and then examine only the buckets that differ. Buckets and owners are
+//! stored in `Arc`s, so that many simulated agents can share identical parts: see [`Pool`].
 
 use crate::hash;
 use crate::message::{Delta, Have, Rumour};
@@ -10,7 +11,7 @@ use crate::owner::{Changed, Owner, Packed, What};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// All owners that an agent knows, itself among them.
+/// All owners that an agent knows, including itself.
 #[derive(Clone, Debug)]
 pub(crate) struct Catalogue {
     buckets: Vec<Arc<Bucket>>,
@@ -19,12 +20,12 @@ pub(crate) struct Catalogue {
 
 #[derive(Clone, Debug, Default)]
 struct Bucket {
-    /// All hashes of its owners' states, joined by XOR.
+    /// The XOR of its owners' state hashes.
     hash: u64,
     owners: BTreeMap<Arc<str>, Arc<Owner>>,
 }
 
-/// A change of somebody's records.
+/// A change to one of an owner's records.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Change {
     pub(crate) owner: Arc<str>,
@@ -39,7 +40,7 @@ impl Default for Catalogue {
 }
 
 impl Catalogue {
-    /// Equal for two agents that know the same.
+    /// The hash of the whole state. It is equal on two agents that have the same state.
     pub(crate) fn hash(&self) -> u64 {
         self.hash
     }
@@ -53,13 +54,13 @@ impl Catalogue {
         self.buckets[bucket(owner)].owners.get(owner).map(|owner| &**owner)
     }
 
-    /// An owner, with its name as it is shared here.
+    /// Looks up an owner, together with the shared copy of its name.
     pub(crate) fn entry(&self, owner: &str) -> Option<(&Arc<str>, &Owner)> {
         let entry = self.buckets[bucket(owner)].owners.get_key_value(owner);
         entry.map(|(name, owner)| (name, &**owner))
     }
 
-    /// How far each owner of a bucket is known.
+    /// The known generation and version of each owner in a bucket.
     pub(crate) fn bucket(&self, bucket: usize) -> impl Iterator<Item = Have<'_>> {
         self.buckets[bucket].owners.iter().map(|(name, owner)| owner.have(name))
     }
@@ -69,7 +70,7 @@ impl Catalogue {
         owners.map(|(name, owner)| (name, &**owner))
     }
 
-    /// All that is there, as if it had just come.
+    /// All live records, expressed as changes that set them.
     pub(crate) fn all(&self) -> Vec<Change> {
         let owners = self.owners();
         let records = owners.flat_map(|(name, owner)| owner.records().map(move |r| (name, r)));
@@ -80,20 +81,20 @@ impl Catalogue {
         changes.collect()
     }
 
-    /// Takes what an owner has told to all.
+    /// Applies a rumour that an owner has gossiped.
     pub(crate) fn hear(&mut self, rumour: &Rumour<'_>, changes: &mut Vec<Change>) {
         let (name, generation) = (rumour.owner, rumour.generation);
         self.update(name, generation, changes, |owner, changed| owner.hear(rumour, changed));
     }
 
-    /// Takes what another agent knows of an owner.
+    /// Applies a delta of an owner's state, received from another agent.
     pub(crate) fn merge(&mut self, delta: &Delta<'_>, changes: &mut Vec<Change>) {
         let (name, generation) = (delta.owner, delta.generation);
         self.update(name, generation, changes, |owner, changed| owner.merge(delta, changed));
     }
 
-    /// Changes an owner's state, and the hashes with it. It begins with this generation if it is
-    /// not there.
+    /// Edits an owner's state and updates the hashes. An unknown owner is created with
+    /// `generation`.
     pub(crate) fn edit<R>(
         &mut self,
         name: &str,
@@ -114,7 +115,7 @@ impl Catalogue {
         result
     }
 
-    /// Forgets an owner with all that it has said.
+    /// Removes an owner and all its records.
     pub(crate) fn forget(&mut self, name: &str, changes: &mut Vec<Change>) {
         let bucket = &mut self.buckets[bucket(name)];
         if !bucket.owners.contains_key(name) {
@@ -133,7 +134,7 @@ impl Catalogue {
         }
     }
 
-    /// Forgets all owners but this one.
+    /// Removes all owners except `name`.
     pub(crate) fn keep(&mut self, name: &str) {
         let kept = self.get(name).cloned();
         *self = Catalogue::default();
@@ -142,7 +143,7 @@ impl Catalogue {
         }
     }
 
-    /// Puts equal parts of simulated agents into the same memory.
+    /// Deduplicates buckets that are identical across simulated agents.
     pub(crate) fn share(&mut self, pool: &mut Pool) {
         for (number, bucket) in self.buckets.iter_mut().enumerate() {
             let known = pool.buckets.entry((number, bucket.hash));
@@ -150,7 +151,8 @@ impl Catalogue {
         }
     }
 
-    /// Edits an owner's state, unless a later generation is known. An earlier one is given up.
+    /// Edits an owner's state, unless a later generation is known. The state of an earlier
+    /// generation is replaced.
     fn update(
         &mut self,
         name: &str,
@@ -180,7 +182,7 @@ impl Catalogue {
     }
 }
 
-/// What simulated agents have in common. Ten thousand of them that know the same take little more
+/// State shared between simulated agents. Ten thousand agents with the same state use little more
 /// memory than one.
 #[derive(Debug, Default)]
 pub struct Pool {
@@ -188,14 +190,14 @@ pub struct Pool {
 }
 
 impl Pool {
-    /// How many parts it has.
+    /// The number of buckets in the pool.
     #[must_use]
     #[allow(clippy::len_without_is_empty, reason = "it is never asked whether it is empty")]
     pub fn len(&self) -> usize {
         self.buckets.len()
     }
 
-    /// Forgets what only the pool itself still has.
+    /// Drops the buckets that no agent references any more.
     pub fn sweep(&mut self) {
         self.buckets.retain(|_, bucket| Arc::strong_count(bucket) > 1);
     }
@@ -206,10 +208,10 @@ fn live(owner: &Owner) -> impl Iterator<Item = &Packed> {
     owner.records().filter(|(_, record)| record.value.is_some()).map(|(key, _)| key)
 }
 
-/// The bucket of an owner. All agents have to agree on it.
+/// The bucket of an owner. All agents must compute the same value.
 pub(crate) fn bucket(owner: &str) -> usize {
     hash::of(owner.as_bytes()) as usize % BUCKETS
 }
 
-/// With 10,000 agents 40 lie in each, and the hashes of all buckets take 2 KiB.
+/// With 10,000 agents, each bucket holds about 40 owners. All bucket hashes together take 2 KiB.
 pub(crate) const BUCKETS: usize = 256;

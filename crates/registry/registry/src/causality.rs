@@ -1,26 +1,25 @@
-//! Values that anybody may write anywhere, also on both sides of a partition.
+//! Multi-value registers that any agent may write, even on both sides of a partition.
 //!
-//! Each write has a dot: who has written, and its how-manieth write that was. A value goes when
-//! somebody writes who has seen it, and only then; values that were written without knowledge of
-//! each other stay side by side. Source: Preguiça, Baquero, Almeida, Fonte, Gonçalves, "Dotted
-//! version vectors", 2010. Invariants: no two values share a dot; no value's dot is missing from the
-//! context.
+//! Each write has a dot: the writer's ID and its write counter. A value is removed only by a write
+//! that has seen it. Concurrent values are kept side by side, as siblings.
+//! Source: Preguiça, Baquero, Almeida, Fonte, Gonçalves, "Dotted version vectors", 2010.
+//! Invariants: no two values share a dot; the context contains every value's dot.
 
 use minicbor::{Decode, Encode};
 use std::collections::BTreeMap;
 
-/// Who has written: a random number for each start of an agent. So an agent that has lost its memory
-/// gives no dot away twice.
+/// A writer's ID, chosen at random each time an agent starts. An agent that has lost its state
+/// therefore never reuses a dot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 #[cbor(transparent)]
 pub struct Actor(#[n(0)] pub u64);
 
-/// Which writes somebody has seen: of each actor all up to this one.
+/// A version vector: for each actor, the counter up to which its writes have been seen.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 #[cbor(transparent)]
 pub struct Context(#[n(0)] BTreeMap<Actor, u64>);
 
-/// One write.
+/// Identifies one write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 pub(crate) struct Dot {
     #[n(0)]
@@ -29,7 +28,7 @@ pub(crate) struct Dot {
     count: u64,
 }
 
-/// Values that nobody has replaced yet.
+/// The concurrent values that no write has superseded yet.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Siblings<V> {
     #[n(0)]
@@ -39,13 +38,13 @@ pub(crate) struct Siblings<V> {
 }
 
 impl Context {
-    /// Whether it has seen all that the other one has.
+    /// Whether this context includes every write that `other` includes.
     #[must_use]
     pub fn covers(&self, other: &Context) -> bool {
         other.0.iter().all(|(actor, count)| self.count(*actor) >= *count)
     }
 
-    /// Sees what the other one has seen as well.
+    /// Merges `other` into this context.
     pub fn join(&mut self, other: &Context) {
         for (actor, count) in &other.0 {
             let ours = self.0.entry(*actor).or_insert(0);
@@ -63,7 +62,7 @@ impl Context {
 }
 
 impl<V: Clone> Siblings<V> {
-    /// Writes a value in the place of those that the writer has seen.
+    /// Writes a value that supersedes the values the writer has seen.
     pub(crate) fn put(&mut self, actor: Actor, seen: &Context, value: V) {
         let dot = Dot { actor, count: self.context.count(actor) + 1 };
         self.values.retain(|dot, _| !seen.has(*dot));
@@ -72,8 +71,8 @@ impl<V: Clone> Siblings<V> {
         self.context.join(&Context([(actor, dot.count)].into()));
     }
 
-    /// Learns what another copy knows. A value stays if both have it, or if the other copy has not
-    /// seen it yet.
+    /// Merges another replica. A value is kept if both replicas have it, or if the replica that
+    /// lacks it has not seen its write.
     pub(crate) fn merge(&mut self, other: &Siblings<V>) {
         let Siblings { values, context } = self;
         values.retain(|dot, _| other.values.contains_key(dot) || !other.context.has(*dot));
@@ -90,7 +89,7 @@ impl<V: Clone> Siblings<V> {
         &self.context
     }
 
-    /// Whether it is what [`Siblings::put`] and [`Siblings::merge`] may lead to.
+    /// Whether this state could have resulted from [`Siblings::put`] and [`Siblings::merge`].
     pub(crate) fn is_sound(&self) -> bool {
         self.values.keys().all(|dot| dot.count > 0 && self.context.has(*dot))
             && self.context.0.values().all(|count| *count < u64::MAX)
@@ -127,7 +126,7 @@ mod tests {
         let mut set = Set::default();
         let mut seen = [Context::default(), Context::default()];
         for round in 0..100 {
-            // Each one has seen what was there after its own last write, and nothing later.
+            // Each client has seen the state right after its own last write, and nothing later.
             let client = round % 2;
             set.put(Actor(1), &seen[client], round as u32);
             assert!(set.values().len() <= 2, "{set:?}");
@@ -148,8 +147,8 @@ mod tests {
         assert_eq!(others.values().copied().collect::<Vec<_>>(), [1, 2]);
     }
 
-    /// Three replicas after some writes with contexts that were read anywhere, and some merges. Each
-    /// value is written once.
+    /// Three replicas after a series of merges and of writes whose contexts were read from any
+    /// replica. Each value is written once.
     fn replicas(steps: &[(u8, u8, u8)]) -> [Set; 3] {
         let mut all: [Set; 3] = Default::default();
         let mut read = vec![Context::default()];

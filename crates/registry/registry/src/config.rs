@@ -1,67 +1,72 @@
-//! What an operator may set, with defaults for a data centre.
+//! Operator settings, with defaults for a datacenter.
 
 use std::time::Duration;
 
-/// How agents keep each other up to date.
+/// Configuration of one agent's registry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Config {
     /// This agent's name.
     pub name: String,
-    /// Greater at each start, since others take the greatest for the current one. Milliseconds
-    /// since 1970 will do. An agent whose clock went back notices it, and takes a greater one.
+    /// Must increase with each start, because peers treat the highest generation as current.
+    /// Milliseconds since 1970 work. If the clock has gone backwards, the agent detects it and
+    /// picks a higher generation.
     pub generation: u64,
-    /// The most bytes of a rumour that the gossip layer takes.
+    /// Maximum size of a rumour that the gossip layer accepts, in bytes.
     pub rumour_max_bytes: usize,
-    /// About how many bytes a question or an answer may have. A larger one delays what others wait
-    /// for on the same connection; a smaller one means more of them.
+    /// Approximate size limit of an anti-entropy request or response, in bytes. Larger messages
+    /// delay other traffic on the same connection; smaller ones need more round trips.
     pub answer_max_bytes: usize,
-    /// For how long a peer's hash must differ until the two compare. Rumours need less to arrive.
+    /// How long a peer's hash must differ before anti-entropy starts. Rumours normally arrive
+    /// sooner.
     pub settle: Duration,
-    /// After this, an agent that has just started takes what it knows for all that there is, even
-    /// if it could not compare it with anybody's.
+    /// How long after startup the agent treats its state as complete, even if it could not
+    /// synchronize with any peer.
     pub start_max: Duration,
-    /// For how long others may miss that a record was deleted, and still learn it the short way.
+    /// Minimum time that tombstones are kept. A peer that misses a deletion for less than this can
+    /// still catch up incrementally.
     pub tombstone_min: Duration,
-    /// After this an agent that has failed is forgotten, with all that it has said. Must be longer
-    /// than any partition that is meant to heal by itself.
+    /// How long a failed agent and its records are kept. Must be longer than any partition that
+    /// should heal automatically.
     pub dead_max: Duration,
-    /// The same for one that has left in peace.
+    /// How long an agent that left gracefully and its records are kept.
     pub left_max: Duration,
-    /// For how long a new output of a check may wait while its status stays the same. Many checks
-    /// print something else each time, and nobody wants to hear that at once.
+    /// How long a new check output may be delayed while the status is unchanged. Many checks print
+    /// something different on every run, which is not worth gossiping immediately.
     pub output_max: Duration,
-    /// How instances are judged.
+    /// Rules for which instances are offered to callers.
     pub health: Health,
 }
 
-/// When callers are kept from an instance, and when not.
+/// Rules for when an instance is withheld from callers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Health {
-    /// If more than this share of a service's instances is lost within the window, the registry
-    /// rather doubts what it hears, and goes on to offer them. In percent; 100 turns it off.
+    /// Threshold of the mass-failure guard, in percent. If more than this share of a service's
+    /// instances is lost within the window, the registry distrusts its own view and keeps offering
+    /// them. 100 disables the guard.
     pub guard_percent: u32,
-    /// Fewer lost instances than this never raise that doubt.
+    /// Minimum number of lost instances that can trigger the guard.
     pub guard_min: u32,
-    /// How far back losses count together.
+    /// The window within which losses are counted together.
     pub guard_window: Duration,
-    /// For how long lost instances are offered at most. It bounds what the doubt costs if they did
-    /// fail.
+    /// Maximum time that the guard keeps offering lost instances. It limits the damage if they
+    /// really have failed.
     pub guard_max: Duration,
-    /// For how long nothing happens to an instance that its agent does not know any more, and has
-    /// not deregistered either. An agent that restarts without its disk needs that long to register
-    /// again. Then the instance counts as lost, and after the same time once more it is removed.
+    /// Grace period for a vanished instance, which its agent no longer has but did not deregister.
+    /// It gives an agent that restarts without its disk time to register the instance again. After
+    /// this period the instance counts as lost, and after a second one it is removed.
     pub vanished_max: Duration,
-    /// For how long the last instance of a service is kept, if its agent does not know it any more.
+    /// How long the last instance of a service is kept after it has vanished.
     pub last_max: Duration,
-    /// In which time an instance is forgiven half of its failures.
+    /// Half-life of an instance's failure count, for flap damping.
     pub half_life: Duration,
-    /// So many failures in a short time keep callers away from an instance, though it works again.
-    /// Once half of them are forgiven, it is offered again. 0 turns it off.
+    /// Flap damping: after this many failures in a short time, an instance is withheld even when it
+    /// is healthy again. It is offered again once the count has decayed to half of this. 0 disables
+    /// damping.
     pub flaps_max: u32,
 }
 
 impl Config {
-    /// The defaults, for an agent of this name.
+    /// The default configuration for an agent with this name.
     #[must_use]
     pub fn new(name: &str, generation: u64) -> Config {
         Config {

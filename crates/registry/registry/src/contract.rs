@@ -1,110 +1,112 @@
-//! What a registry is told, and what it commands.
+//! The inputs and outputs of a registry.
 //!
-//! The gossip layer carries all of it: crate `swim` has an input or output for each message here,
-//! with members' names where that layer has addresses.
+//! All messages travel over the gossip layer. Crate `swim` has a matching input or output for each,
+//! with addresses where this crate uses member names.
 
 use crate::notes::Subject;
 use bytes::Bytes;
 use swim::CallId;
 
-/// Facts.
+/// Events that the host passes to the registry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Input {
-    /// The deadline has come.
+    /// The deadline has been reached.
     TimerExpired,
-    /// Another agent has told this to all.
+    /// A rumour gossiped by another agent.
     Heard(Bytes),
-    /// A peer's hash of what it knows.
+    /// A peer has advertised the hash of its state.
     Knows {
         /// The peer's name.
         name: String,
         /// Its hash.
         hash: u64,
     },
-    /// Another agent asks something.
+    /// A request from another agent.
     Asked {
-        /// To be named in the answer.
+        /// The ID to use in the response.
         call: CallId,
-        /// The question.
+        /// The encoded request.
         bytes: Bytes,
     },
-    /// How a question of this agent has ended.
+    /// The outcome of one of this agent's requests.
     Answered {
-        /// Which one.
+        /// The request's ID.
         call: CallId,
-        /// `None` if no answer came.
+        /// The encoded response; `None` if none arrived.
         answer: Option<Bytes>,
     },
     /// The membership has changed.
     Member {
-        /// Whose state it is.
+        /// The member's name.
         name: String,
-        /// What it is now.
+        /// Its new state.
         presence: Presence,
     },
 }
 
-/// Commands.
+/// Commands for the host to perform.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Output {
-    /// Tells all agents. A later message on the same subject may take the place of this one.
+    /// Gossip a rumour to all agents. A later rumour on the same subject may replace this one.
     Spread {
-        /// What it is about.
+        /// Identifies the rumour's subject.
         subject: u64,
-        /// At most as long as the configuration says.
+        /// The encoded rumour, at most
+        /// [`Config::rumour_max_bytes`](crate::Config::rumour_max_bytes) long.
         bytes: Bytes,
     },
-    /// A hash of what this agent knows, for its peers to compare.
+    /// Advertise this hash of the agent's state, for peers to compare with theirs.
     Knows(u64),
-    /// Asks a peer, and tells by [`Input::Answered`] how that went.
+    /// Send a request to a peer, and report the outcome with [`Input::Answered`].
     Ask {
-        /// To be named with the answer.
+        /// The ID to pass back with the outcome.
         call: CallId,
         /// The peer's name.
         to: String,
-        /// The question.
+        /// The encoded request.
         bytes: Bytes,
     },
-    /// Answers what [`Input::Asked`] has brought.
+    /// Send the response to an [`Input::Asked`].
     Answer {
-        /// The question's.
+        /// The request's ID.
         call: CallId,
-        /// The answer.
+        /// The encoded response.
         bytes: Bytes,
     },
-    /// Answers to callers may be different now. Whoever waits for one of these looks again.
+    /// Query results for these topics may have changed. Blocking queries on them should be
+    /// re-evaluated.
     Changed(Vec<Topic>),
 }
 
-/// What a caller can wait for.
+/// A topic that a blocking query can wait on.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Topic {
-    /// The instances of a service, or how they are.
+    /// The instances of a service, and their health.
     Service(String),
-    /// A host, with all that runs there.
+    /// A host, and everything registered on it.
     Node(String),
-    /// Which services there are, and their tags.
+    /// The list of services, and their tags.
     Services,
-    /// Which hosts there are.
+    /// The list of hosts.
     Nodes,
     /// Any check.
     Checks,
-    /// What people say about a service or an instance.
+    /// The operators' notes on a service or an instance.
     Notes(Subject),
 }
 
-/// What the membership says of an agent, and with it of its host.
+/// The membership state of an agent, and therefore of its host.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Presence {
-    /// It answers.
+    /// It responds to probes.
     Alive,
-    /// Somebody got no answer from it. It counts as alive until that is certain.
+    /// A member got no response from it. It counts as alive until the failure is confirmed.
     Suspect {
-        /// Who says so.
+        /// The member that suspects it.
         by: String,
     },
-    /// It is taken for dead.
+    /// It has been declared dead.
     Failed,
-    /// It has left in peace.
+    /// It has left gracefully.
     Left,
 }

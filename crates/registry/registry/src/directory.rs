@@ -1,8 +1,8 @@
-//! Answers callers: which instances a service has, and how they are.
+//! The query side of the registry: which instances a service has, and how healthy they are.
 //!
-//! It is fed with changes of records and of the membership, and keeps little for each instance:
-//! what it answers is decoded from the records when somebody asks, and shared until it changes.
-//! Invariant: the index of an answer grows whenever the answer changes, and never otherwise.
+//! The directory consumes record and membership changes, and stores little per instance. Query
+//! results are decoded from the records on demand, and cached until they change.
+//! Invariant: the index of a result increases if and only if the result changes.
 
 mod claims;
 mod flaps;
@@ -33,35 +33,35 @@ use std::time::Duration;
 #[derive(Clone, Debug)]
 pub(crate) struct Directory {
     health: Health,
-    /// That of the last change.
+    /// The index of the last change.
     index: u64,
     hosts: BTreeMap<Arc<str>, Host>,
     services: BTreeMap<Arc<str>, Group>,
     rivals: Rivals,
-    /// Records that their owners do not have any more, and have not deleted either.
+    /// Records that their owners no longer have but did not delete.
     vanished: BTreeMap<Key, Vanished>,
-    /// What people have said about services and instances, as far as it changes answers.
+    /// The effect of operators' notes on services and instances.
     marks: BTreeMap<Subject, Mark>,
-    /// Checks that do not pass: status, host and id.
+    /// Checks that are not passing: status, host and ID.
     failing: BTreeSet<(Status, Place)>,
-    /// When a service is to be looked at again.
+    /// When each service must be re-evaluated.
     due: BTreeSet<(Time, Arc<str>)>,
     next_sweep: Time,
-    /// Index of the last change of which services there are, of hosts, and of checks.
+    /// Indexes of the last change to the list of services, the hosts, and the checks.
     names_index: u64,
     nodes_index: u64,
     checks_index: u64,
     names: Option<Arc<queries::Names>>,
     nodes: Option<Arc<queries::Nodes>>,
-    /// What the changes of one batch have touched.
+    /// Everything affected by the current batch of changes.
     touched: Touched,
 }
 
-/// What happens to a record that is gone without a word.
+/// The state of a record that disappeared without being deleted.
 #[derive(Clone, Copy, Debug)]
 struct Vanished {
     first: Time,
-    /// Since when it is in this state.
+    /// When its current grace period began.
     since: Time,
     /// Whether it counts as lost already.
     is_lost: bool,
@@ -69,21 +69,22 @@ struct Vanished {
 
 #[derive(Clone, Debug, Default)]
 struct Touched {
-    /// To be judged again.
+    /// Instances whose health must be re-evaluated.
     instances: BTreeSet<Place>,
-    /// Hosts that have changed themselves.
+    /// Hosts whose own record, checks or membership state changed.
     hosts: BTreeSet<Arc<str>>,
     /// Hosts on which anything has changed.
     around: BTreeSet<Arc<str>>,
-    /// Services whose answers are different.
+    /// Services whose query results changed.
     services: BTreeSet<Arc<str>>,
-    /// Whether another service is there, or another tag.
+    /// Whether the set of services or of tags changed.
     names: bool,
     checks: bool,
 }
 
 impl Directory {
-    /// Its indexes begin above `index`. If that is the time, they go on to grow after a restart.
+    /// Creates a directory whose indexes start above `index`. Passing the current time keeps
+    /// indexes increasing across restarts.
     pub(crate) fn new(mut health: Health, index: u64, now: Time) -> Directory {
         health.vanished_max = health.vanished_max.max(VANISHED_MIN);
         let next_sweep = now + SWEEP;
@@ -107,7 +108,7 @@ impl Directory {
         }
     }
 
-    /// Takes what has changed in the records.
+    /// Applies record changes.
     pub(crate) fn update(&mut self, now: Time, changes: Vec<Change>) -> Vec<Topic> {
         self.index += 1;
         for change in changes {
@@ -125,7 +126,7 @@ impl Directory {
         self.finish(now)
     }
 
-    /// Takes what the membership says.
+    /// Applies a membership change.
     pub(crate) fn member(&mut self, now: Time, name: &str, presence: Presence) -> Vec<Topic> {
         let host = self.hosts.entry(name.into()).or_default();
         let before = host.presence.as_ref().map(|(presence, _)| presence);
@@ -135,7 +136,7 @@ impl Directory {
         let is_news = host.member_check().map(|check| check.check);
         host.presence = Some((presence, now));
         if is_news == host.member_check().map(|check| check.check) {
-            return Vec::new(); // A suspicion alone changes no answer.
+            return Vec::new(); // A suspicion alone changes no query result.
         }
         self.index += 1;
         self.touch_host(name);
@@ -145,7 +146,7 @@ impl Directory {
         self.finish(now)
     }
 
-    /// Lets time pass.
+    /// Handles expired timers.
     pub(crate) fn pass(&mut self, now: Time) -> Vec<Topic> {
         self.index += 1;
         while let Some((at, name)) = self.due.first().cloned()
@@ -175,7 +176,7 @@ impl Directory {
         [due, vanished, sweep].into_iter().flatten().min()
     }
 
-    /// Judges what has been touched, and says whose answers are different.
+    /// Re-evaluates everything that was touched, and returns the topics whose results changed.
     fn finish(&mut self, now: Time) -> Vec<Topic> {
         let Touched { instances, hosts, mut around, mut services, mut names, checks } =
             std::mem::take(&mut self.touched);
@@ -233,7 +234,7 @@ impl Directory {
         topics
     }
 
-    /// Remembers when a service is to be looked at again.
+    /// Schedules the next re-evaluation of a service.
     fn plan(&mut self, now: Time, name: &Arc<str>) {
         let Some(group) = self.services.get_mut(name) else { return };
         let deadline = group.deadline(now, &self.health);
@@ -246,7 +247,7 @@ impl Directory {
     }
 }
 
-/// How often answers are given up for which nobody has asked: they are made again when needed.
+/// How often cached results that were not queried are evicted. They are rebuilt on demand.
 const SWEEP: Duration = Duration::from_secs(600);
-/// Between two looks at records that have vanished, whatever the settings are.
+/// Minimum interval between scans of vanished records, regardless of the settings.
 const VANISHED_MIN: Duration = Duration::from_secs(1);

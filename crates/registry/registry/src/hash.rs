@@ -1,6 +1,6 @@
-//! Hashes that all agents compute alike, of every version and on every machine.
+//! Hashes that are stable across all versions and platforms.
 //!
-//! They find differences between agents that trust each other. They keep nobody out.
+//! They detect differences between agents that trust each other. They are not cryptographic.
 
 pub(crate) use base::mix;
 
@@ -14,8 +14,8 @@ pub(crate) fn of(bytes: &[u8]) -> u64 {
     mix(hash ^ u64::from_le_bytes(last))
 }
 
-/// A hash of how far an owner's state is known. Those of several owners are joined by XOR, so that
-/// one can be taken out again.
+/// Hashes the known generation and version of an owner. The hashes of several owners are combined
+/// with XOR, so that one can be removed again.
 pub(crate) fn state(owner: &str, generation: u64, version: u64) -> u64 {
     mix(mix(of(owner.as_bytes()) ^ generation) ^ version)
 }

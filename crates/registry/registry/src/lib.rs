@@ -1,10 +1,20 @@
-//! The service registry: what runs where, and how it is, known to every agent without a quorum.
+//! The service registry: an eventually consistent catalogue of hosts, service instances and their
+//! health, replicated to every agent.
 //!
-//! [`Registry`] is one agent's part. Its providers register hosts, instances and checks with it; it
-//! tells all other agents, and answers callers out of its own memory. Only the agent that has
-//! written a record changes it, so there is nothing on which agents would have to agree, and each
-//! side of a partition goes on. Modules, from the records up: `owner` and `catalogue` are the state,
-//! `replica` keeps it equal everywhere, `directory` answers, and `provider` has this agent's own.
+//! [`Registry`] is one agent's replica. Providers register hosts, instances and checks with it. It
+//! gossips them to all other agents, and answers queries from its own memory. Each record has a
+//! single writer, the agent that owns it, so agents need no consensus and both sides of a partition
+//! stay available.
+//!
+//! The modules, from the records up: `owner` and `catalogue` hold the state, `replica` synchronizes
+//! it by gossip and anti-entropy, `directory` answers queries, and `provider` manages this agent's
+//! own records.
+//!
+//! # Invariants
+//! - An agent never changes a record that another agent owns.
+//! - No operation needs a quorum.
+//! - A query returns the last known instances rather than none, unless they were explicitly
+//!   deregistered, withdrawn or reported as failing.
 
 mod catalogue;
 mod causality;

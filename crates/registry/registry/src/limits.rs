@@ -1,66 +1,66 @@
-//! What a record may be, and how many an agent may have.
+//! Limits on the size of a record, and on the number of records per agent.
 //!
-//! An agent refuses its own providers what goes beyond, with an error that says which limit it was.
-//! So a provider that registers without end harms nobody else.
+//! An agent rejects registrations that exceed a limit, with an error that names the limit. A
+//! runaway provider therefore cannot harm other agents.
 
 use crate::model::{Check, Key, Node, OUTPUT_MAX, Service, Value};
 use crate::notes::Behind;
 use std::collections::BTreeMap;
 use thiserror::Error;
 
-/// Why an agent does not take what a provider registers.
+/// Why an agent rejects a registration.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum Refused {
-    /// A name is needed to find the record again.
+    /// A required name or ID is empty.
     #[error("{0} must not be empty")]
     Empty(&'static str),
-    /// A text is too long.
+    /// A string is too long.
     #[error("{what} has {bytes} bytes; at most {max} are allowed")]
     Long {
-        /// Which one.
+        /// The field.
         what: &'static str,
-        /// How long it is.
+        /// Its length in bytes.
         bytes: usize,
-        /// How long it may be.
+        /// The limit.
         max: usize,
     },
-    /// Too many of something in one record.
+    /// A collection in the record has too many entries.
     #[error("{count} {what}; at most {max} are allowed")]
     Many {
-        /// Of what.
+        /// The collection.
         what: &'static str,
-        /// How many there are.
+        /// Its number of entries.
         count: usize,
-        /// How many there may be.
+        /// The limit.
         max: usize,
     },
-    /// The record as a whole takes too much room.
+    /// The encoded record is too large.
     #[error("the record takes {bytes} bytes; at most {RECORD_MAX} are allowed")]
     Large {
-        /// How much it takes.
+        /// Its size in bytes.
         bytes: usize,
     },
-    /// This agent has as many instances of the service as it may have.
+    /// This agent has reached its limit of instances for the service.
     #[error("this agent has {INSTANCES_MAX} instances of service {service:?}, and takes no more")]
     Instances {
         /// The service.
         service: String,
     },
-    /// This agent has as many records as it may have.
+    /// This agent has reached its limit of records.
     #[error("this agent has {RECORDS_MAX} records, and takes no more")]
     Records,
     /// Key and value are of different kinds.
     #[error("the value does not belong to its key")]
     Mismatch,
-    /// The client that writes has seen something that this agent has not.
+    /// The writing client has seen a write that this agent has not received yet.
     #[error(transparent)]
     Behind(#[from] Behind),
-    /// Nobody has registered it with this agent.
+    /// The record is not registered with this agent.
     #[error("this agent has no {0}")]
     Unknown(String),
 }
 
-/// Whether a record keeps the limits of its kind.
+/// Checks a record against the limits for its kind.
 pub(crate) fn check(key: &Key, value: &Value) -> Result<(), Refused> {
     name("the name of a node", key.node())?;
     match (key, value) {
@@ -137,20 +137,22 @@ fn many(what: &'static str, count: usize, max: usize) -> Result<(), Refused> {
     if count > max { Err(Refused::Many { what, count, max }) } else { Ok(()) }
 }
 
-/// Of a name, a tag or an address, in bytes. Names of hosts have at most 253, and Unix sockets 108.
+/// Maximum length of a name, a tag or an address, in bytes. Host names have at most 253, and Unix
+/// socket paths 108.
 pub const NAME_MAX: usize = 512;
-/// Of a value of metadata, in bytes: Consul's limit.
+/// Maximum length of a metadata value, in bytes, as in Consul.
 pub const VALUE_MAX: usize = 512;
-/// Of one record's metadata: Consul's limit.
+/// Maximum number of metadata entries per record, as in Consul.
 pub const PAIRS_MAX: usize = 64;
-/// Of one instance.
+/// Maximum number of tags per instance.
 pub const TAGS_MAX: usize = 128;
-/// Of a record as a whole, in bytes: 200,000 instances of this size would fill any agent.
+/// Maximum size of an encoded record, in bytes. 200,000 instances of this size would exhaust any
+/// agent's memory.
 pub const RECORD_MAX: usize = 16 << 10;
-/// Instances of one service that one agent speaks for. A host has a few; a synchronizer that
-/// registers those of other systems may have thousands.
+/// Maximum number of instances of one service that one agent may own. A host has a few; a
+/// synchronizer that imports instances from another system may have thousands.
 pub const INSTANCES_MAX: usize = 20_000;
-/// Records of one agent: nodes, instances and checks.
+/// Maximum number of records per agent: nodes, instances and checks together.
 pub const RECORDS_MAX: usize = 100_000;
 
 #[cfg(test)]

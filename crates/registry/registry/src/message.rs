@@ -1,12 +1,12 @@
-//! What agents say to each other about their records, as bytes.
+//! The messages that agents exchange about their records, and their encoding.
 //!
-//! Keys and values stay the bytes that their owner has made of them. So an agent passes on what a
-//! newer one says in words that it does not know itself.
+//! Keys and values stay opaque bytes, as their owner encoded them. An agent can therefore relay
+//! records from newer agents that it cannot decode itself.
 
 use crate::limits::{NAME_MAX, RECORD_MAX};
 use minicbor::{Decode, Encode};
 
-/// A record on its way.
+/// A record in a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Item<'b> {
     #[n(0)]
@@ -14,22 +14,22 @@ pub(crate) struct Item<'b> {
     #[b(1)]
     #[cbor(with = "minicbor::bytes")]
     pub(crate) key: &'b [u8],
-    /// `None` if the owner has deleted it.
+    /// `None` if the owner has deleted the record.
     #[b(2)]
     #[cbor(with = "minicbor::bytes")]
     pub(crate) value: Option<&'b [u8]>,
 }
 
 impl Item<'_> {
-    /// About how many bytes it takes in a message.
+    /// Its approximate encoded size, in bytes.
     pub(crate) fn size(&self) -> usize {
         self.key.len() + self.value.map_or(0, <[u8]>::len) + ITEM_BYTES
     }
 }
 
-/// What the owner says about its versions, so that others know whether they miss one: its records
-/// above `floor` have exactly the versions `live`. A version that has been overwritten or collected
-/// is not among them, and need not be waited for.
+/// An owner's summary of its recent versions, from which peers detect gaps: its records above
+/// `floor` have exactly the versions in `live`. Overwritten and garbage-collected versions are not
+/// listed, so peers do not wait for them.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Statement {
     #[n(0)]
@@ -40,12 +40,12 @@ pub(crate) struct Statement {
 }
 
 impl Statement {
-    /// Above this version there is nothing yet.
+    /// A statement with no versions above `floor`.
     pub(crate) fn new(floor: u64) -> Statement {
         Statement { floor, live: Vec::new() }
     }
 
-    /// The owner has written a version, perhaps in the place of an old one.
+    /// Records a new version, and the `old` version that it overwrites, if any.
     pub(crate) fn add(&mut self, version: u64, old: Option<u64>) {
         if let Some(old) = old {
             self.live.retain(|version| *version != old);
@@ -56,20 +56,20 @@ impl Statement {
         }
     }
 
-    /// Tombstones up to this version are gone. Whoever has not heard of them must not go on as if
-    /// there had been none.
+    /// Raises the floor after tombstones up to `collected` were garbage-collected. A peer that
+    /// missed them must not advance as if they had never existed.
     pub(crate) fn raise(&mut self, collected: u64) {
         self.floor = self.floor.max(collected);
         self.live.retain(|version| *version > self.floor);
     }
 
-    /// Up to which version it speaks.
+    /// The highest version that the statement covers.
     pub(crate) fn upto(&self) -> u64 {
         self.live.last().copied().unwrap_or(self.floor)
     }
 }
 
-/// An owner tells everybody what is new.
+/// New records that an owner gossips to all agents.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Rumour<'b> {
     #[b(0)]
@@ -82,30 +82,31 @@ pub(crate) struct Rumour<'b> {
     pub(crate) items: Vec<Item<'b>>,
 }
 
-/// How far somebody knows an owner's state.
+/// A digest entry: how much of an owner's state an agent has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Have<'b> {
     #[b(0)]
     pub(crate) owner: &'b str,
     #[n(1)]
     pub(crate) generation: u64,
-    /// The greatest version whose tombstone has been collected.
+    /// The highest version whose tombstone has been garbage-collected.
     #[n(2)]
     pub(crate) collected: u64,
-    /// Up to which everything is known.
+    /// The version up to which the agent has every record.
     #[n(3)]
     pub(crate) version: u64,
 }
 
-/// All of an owner's records with versions above `since` and up to `upto`, in this order. Later
-/// ones may follow, but not all that there are.
+/// All of an owner's records with versions above `since` and up to `upto`, in version order. Some
+/// later records may follow, without any guarantee of completeness.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Delta<'b> {
     #[b(0)]
     pub(crate) owner: &'b str,
     #[n(1)]
     pub(crate) generation: u64,
-    /// The sender has no tombstones up to here. Who knows less begins anew with this delta.
+    /// The sender has dropped the tombstones up to this version. A receiver that is further behind
+    /// discards its copy and starts over with this delta.
     #[n(2)]
     pub(crate) collected: u64,
     #[n(3)]
@@ -114,34 +115,36 @@ pub(crate) struct Delta<'b> {
     pub(crate) upto: u64,
     #[b(5)]
     pub(crate) items: Vec<Item<'b>>,
-    /// Up to which the sender knows everything. It knows of no later deletion.
+    /// The version up to which the sender has every record. It knows of no later deletion.
     #[n(6)]
     pub(crate) known: u64,
 }
 
-/// An owner that has been dead for so long that it is forgotten.
+/// An owner that has been dead for so long that it was purged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Buried<'b> {
     #[b(0)]
     pub(crate) owner: &'b str,
-    /// This generation, and those before.
+    /// The purge covers this generation and all earlier ones.
     #[n(1)]
     pub(crate) generation: u64,
 }
 
-/// What one agent asks another over a connection.
+/// An anti-entropy request, sent over a connection.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) enum Question<'b> {
-    /// "Where do we differ?" The hash of each bucket of owners; none of those that are changing.
+    /// Asks which buckets differ. Carries the hash of each bucket of owners, or `None` for a bucket
+    /// that changed recently.
     #[n(0)]
     Compare {
         #[n(0)]
         hashes: Vec<Option<u64>>,
-        /// Whether to look into those as well that are changing on the other side.
+        /// Whether the receiver should also compare the buckets that changed recently on its side.
         #[n(1)]
         is_thorough: bool,
     },
-    /// "Send me what I miss, and take what you miss."
+    /// A push-pull exchange: requests the records that the sender lacks, and carries those that the
+    /// receiver lacks.
     #[n(1)]
     Exchange {
         #[b(0)]
@@ -153,10 +156,11 @@ pub(crate) enum Question<'b> {
     },
 }
 
-/// What it answers.
+/// An anti-entropy response.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) enum Answer<'b> {
-    /// All owners in some of the buckets that differ. Further ones may, if these fill the answer.
+    /// Lists all owners in the buckets that differ. If the response is full, more buckets may
+    /// differ than are listed.
     #[n(0)]
     Differ {
         #[n(0)]
@@ -168,22 +172,22 @@ pub(crate) enum Answer<'b> {
         #[n(3)]
         is_whole: bool,
     },
-    /// As much as the answer has room for.
+    /// As many of the requested deltas as fit in the response.
     #[n(1)]
     Deltas(#[b(0)] Vec<Delta<'b>>),
 }
 
-/// The bytes of a message.
+/// Encodes a message.
 pub(crate) fn encode<T: Encode<()>>(message: &T) -> Vec<u8> {
     minicbor::to_vec(message).expect("memory takes all that is written")
 }
 
-/// Puts the bytes of a message behind others.
+/// Appends an encoded message to `bytes`.
 pub(crate) fn append<T: Encode<()>>(message: &T, bytes: &mut Vec<u8>) {
     minicbor::encode(message, bytes).expect("memory takes all that is written");
 }
 
-/// Reads a message. `None` if it is none, or breaks a limit.
+/// Decodes a rumour. Returns `None` if it is malformed or exceeds a limit.
 pub(crate) fn rumour(bytes: &[u8]) -> Option<Rumour<'_>> {
     let rumour: Rumour = minicbor::decode(bytes).ok()?;
     let live = &rumour.statement.live;
@@ -193,7 +197,7 @@ pub(crate) fn rumour(bytes: &[u8]) -> Option<Rumour<'_>> {
     is_good.then_some(rumour)
 }
 
-/// Reads a question. `None` if it is none, or breaks a limit.
+/// Decodes a request. Returns `None` if it is malformed or exceeds a limit.
 pub(crate) fn question(bytes: &[u8]) -> Option<Question<'_>> {
     let question: Question = minicbor::decode(bytes).ok()?;
     let is_good = match &question {
@@ -207,7 +211,7 @@ pub(crate) fn question(bytes: &[u8]) -> Option<Question<'_>> {
     is_good.then_some(question)
 }
 
-/// Reads an answer. `None` if it is none, or breaks a limit.
+/// Decodes a response. Returns `None` if it is malformed or exceeds a limit.
 pub(crate) fn answer(bytes: &[u8]) -> Option<Answer<'_>> {
     let answer: Answer = minicbor::decode(bytes).ok()?;
     let is_good = match &answer {
@@ -221,10 +225,10 @@ pub(crate) fn answer(bytes: &[u8]) -> Option<Answer<'_>> {
     is_good.then_some(answer)
 }
 
-/// Whether a delta keeps its order and all limits.
+/// Whether a delta is ordered and within all limits.
 pub(crate) fn is_good_delta(delta: &Delta<'_>) -> bool {
     let versions = delta.items.iter().map(|item| item.version);
-    // A mistaken owner may give a version twice. What comes from it must still be readable.
+    // A faulty owner may use a version twice. Its records must still be accepted.
     let in_order = versions.clone().is_sorted();
     let is_after = versions.clone().next().is_none_or(|first| delta.since < first);
     delta.since <= delta.upto
@@ -246,12 +250,14 @@ fn is_name(name: &str) -> bool {
     !name.is_empty() && name.len() <= NAME_MAX
 }
 
-/// No owner writes so often. Greater versions are a mistake, and would leave no room for later ones.
+/// No owner writes this often. A higher version is an error, and would leave no room for later
+/// ones.
 pub(crate) const VERSION_MAX: u64 = 1 << 60;
-/// How many of its newest versions an owner names in a rumour. If so many rumours are lost in a
-/// row, a comparison brings their records.
+/// How many of its newest versions an owner lists in a rumour. If this many consecutive rumours are
+/// lost, anti-entropy fetches their records.
 const STATED_MAX: usize = 16;
-/// Of a record that another agent sends, in bytes. Its limits may be wider than ours.
+/// Maximum size of a record received from another agent, in bytes. That agent's limits may be
+/// higher than ours.
 const RECEIVED_MAX: usize = 8 * RECORD_MAX;
-/// What an item takes beside its key and value, in bytes.
+/// Encoding overhead of an item in addition to its key and value, in bytes.
 const ITEM_BYTES: usize = 16;

@@ -1,22 +1,22 @@
-//! What agents tell each other: nodes, instances of services, and checks.
+//! The replicated data model: nodes, service instances and checks.
 //!
-//! The shapes are Consul's, since its clients ask for them. Fields are numbered on the wire: a new
-//! one gets a new number, and an agent that does not know it skips it.
+//! The structures follow Consul's, because its clients expect them. Fields are numbered on the
+//! wire: a new field gets a new number, and older agents skip it.
 
 use minicbor::{Decode, Encode};
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// What a record is about. Names are unique among all agents of a data centre.
+/// The key of a record. Names are unique across all agents of a datacenter.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 pub enum Key {
     /// A host.
     #[n(0)]
     Node(#[n(0)] String),
-    /// An instance of a service on a host, by its id.
+    /// A service instance, by host and instance ID.
     #[n(1)]
     Service(#[n(0)] String, #[n(1)] String),
-    /// A check of a host, or of an instance on it, by the check's id.
+    /// A check of a host or of an instance, by host and check ID.
     #[n(2)]
     Check(#[n(0)] String, #[n(1)] String),
 }
@@ -41,7 +41,7 @@ impl fmt::Display for Key {
     }
 }
 
-/// What a record says.
+/// The value of a record.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Encode, Decode)]
 pub enum Value {
     /// Belongs to [`Key::Node`].
@@ -55,19 +55,19 @@ pub enum Value {
     Check(#[n(0)] Check),
 }
 
-/// A host, with an agent of its own or registered by somebody else's.
+/// A host. It either runs its own agent or is registered through another host's agent.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Encode, Decode)]
 pub struct Node {
-    /// Stays when the host gets another name.
+    /// A stable ID that survives a rename of the host.
     #[n(0)]
     pub id: String,
-    /// Where its services are, if they do not say something else: an IP address or a host name.
+    /// The default address of its services: an IP address or a host name.
     #[n(1)]
     pub address: String,
-    /// Further addresses by their tags, such as `lan` and `wan`.
+    /// Additional addresses by tag, such as `lan` and `wan`.
     #[n(2)]
     pub tagged_addresses: BTreeMap<String, String>,
-    /// What its operator says of it.
+    /// Metadata set by the operator.
     #[n(3)]
     pub meta: BTreeMap<String, String>,
 }
@@ -78,31 +78,31 @@ pub struct Service {
     /// The service that this is an instance of.
     #[n(0)]
     pub name: String,
-    /// Words by which callers choose among instances.
+    /// Tags by which callers filter instances.
     #[n(1)]
     pub tags: Vec<String>,
-    /// Empty if it is the host's.
+    /// The instance's address; empty to use the host's.
     #[n(2)]
     pub address: String,
-    /// 0 if it has none.
+    /// The instance's port; 0 if it has none.
     #[n(3)]
     pub port: u16,
-    /// Further addresses by their tags.
+    /// Additional addresses by tag.
     #[n(4)]
     pub tagged_addresses: BTreeMap<String, Endpoint>,
-    /// What its provider says of it.
+    /// Metadata set by the provider.
     #[n(5)]
     pub meta: BTreeMap<String, String>,
-    /// Its share of the calls.
+    /// Its load-balancing weights.
     #[n(6)]
     pub weights: Weights,
-    /// Whether others than its provider may change its tags.
+    /// Whether clients other than its provider may change its tags.
     #[n(7)]
     pub enable_tag_override: bool,
-    /// A Unix socket in place of address and port; empty if there is none.
+    /// A Unix socket path used instead of address and port; empty if there is none.
     #[n(8)]
     pub socket_path: String,
-    /// What kind of service it is, as Consul names them; empty for a usual one.
+    /// The service kind, using Consul's names; empty for an ordinary service.
     #[n(9)]
     pub kind: String,
 }
@@ -113,18 +113,18 @@ pub struct Endpoint {
     /// An IP address or a host name.
     #[n(0)]
     pub address: String,
-    /// 0 if it has none.
+    /// The port; 0 if there is none.
     #[n(1)]
     pub port: u16,
 }
 
-/// How much of the calls an instance takes, beside others of its service.
+/// An instance's share of the traffic, relative to the other instances of its service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Encode, Decode)]
 pub struct Weights {
-    /// While all of its checks pass.
+    /// The weight while all of its checks pass.
     #[n(0)]
     pub passing: u16,
-    /// While one warns.
+    /// The weight while a check is in the warning state.
     #[n(1)]
     pub warning: u16,
 }
@@ -135,59 +135,60 @@ impl Default for Weights {
     }
 }
 
-/// What a check has found.
+/// A health check and its latest result.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Encode, Decode)]
 pub struct Check {
-    /// For people.
+    /// A human-readable name.
     #[n(0)]
     pub name: String,
-    /// The instance that it judges; `None` if it judges the whole host.
+    /// The instance that is checked; `None` for a check of the whole host.
     #[n(1)]
     pub service: Option<String>,
-    /// What it says now.
+    /// The current status.
     #[n(2)]
     pub status: Status,
-    /// What its provider says of it.
+    /// Free-form notes from the provider.
     #[n(3)]
     pub notes: String,
-    /// What the last run has said, cut to [`OUTPUT_MAX`].
+    /// The output of the last run, truncated to [`OUTPUT_MAX`].
     #[n(4)]
     pub output: String,
-    /// How it looks: `http`, `tcp`, `ttl` and so on.
+    /// The check type: `http`, `tcp`, `ttl` and so on.
     #[n(5)]
     pub kind: String,
-    /// Since when it says so: milliseconds since 1970, by the owner's clock. Only shown.
+    /// When the status last changed, in milliseconds since 1970 by the owner's clock. For display
+    /// only.
     #[n(6)]
     pub since_ms: u64,
-    /// Between two runs, in milliseconds; 0 if it does not run by itself.
+    /// Time between runs, in milliseconds; 0 if the check does not run periodically.
     #[n(7)]
     pub interval_ms: u64,
-    /// For one run, in milliseconds; 0 if there is no such limit.
+    /// Timeout of one run, in milliseconds; 0 if there is none.
     #[n(8)]
     pub timeout_ms: u64,
 }
 
-/// The most that is kept of what a check says, in bytes.
+/// Maximum stored length of a check's output, in bytes.
 pub const OUTPUT_MAX: usize = 4096;
 
-/// How something is. The worst one of its checks counts for an instance.
+/// A health status. An instance has the worst status of its checks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 #[cbor(index_only)]
 pub enum Status {
-    /// It works.
+    /// Healthy.
     #[n(0)]
     Passing,
-    /// It works, and somebody should look.
+    /// Working, but needs attention.
     #[n(1)]
     Warning,
-    /// It does not work. A check begins with this, since nothing is known yet.
+    /// Not working. This is also a check's initial status, before any result is known.
     #[default]
     #[n(2)]
     Critical,
 }
 
 impl Status {
-    /// As Consul's clients write it.
+    /// The name used in Consul's API.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -197,7 +198,7 @@ impl Status {
         }
     }
 
-    /// The status of this name.
+    /// Parses a status from its name.
     #[must_use]
     pub fn named(name: &str) -> Option<Status> {
         [Status::Passing, Status::Warning, Status::Critical]
@@ -212,16 +213,17 @@ impl fmt::Display for Status {
     }
 }
 
-/// Whether a check stands for maintenance: somebody has taken a host or an instance away on purpose,
-/// so nobody is to doubt it.
+/// Whether a check ID denotes maintenance mode. The host or instance was then withdrawn
+/// deliberately, so the registry never second-guesses that status.
 #[must_use]
 pub fn is_maintenance(check: &str) -> bool {
     check == NODE_MAINTENANCE || check.starts_with(SERVICE_MAINTENANCE)
 }
 
-/// The id of the check that puts a host into maintenance. Clients know it.
+/// The ID of the check that puts a host into maintenance mode. Clients rely on this value.
 pub const NODE_MAINTENANCE: &str = "_node_maintenance";
-/// What such an id of an instance begins with. The instance's own id follows.
+/// The ID prefix of the check that puts an instance into maintenance mode. The instance's ID
+/// follows it.
 pub const SERVICE_MAINTENANCE: &str = "_service_maintenance:";
 
 #[cfg(test)]

@@ -1,14 +1,16 @@
-//! What anybody may say about a service or an instance, through any agent: weights, a switch, a text.
+//! Notes: annotations on a service or an instance (weights, a disable switch, a text) that a client
+//! can write through any agent.
 //!
-//! An agent writes a note into its own map, with all that it knows of the subject, and each agent
-//! joins what it finds in all maps. So notes travel like any record, and two sides of a partition can
-//! write both. They outlive their writers: when an owner is gone, one of the others takes over what
-//! only that one had.
+//! An agent writes a note into its own map, together with everything it knows about the subject,
+//! and each agent merges the notes from all maps. Notes therefore replicate like any other record,
+//! and both sides of a partition can write them. They outlive their writers: when an owner dies,
+//! another agent adopts the notes that only the dead owner held.
 //!
-//! Clients carry a [`Session`] from agent to agent. An agent that has not seen as much refuses, and
-//! no agent shows a note before those that its writer knew. Source: Terry and others, "Session
-//! guarantees for weakly consistent replicated data", 1994; Lloyd and others, "Don't settle for
-//! eventual", 2011.
+//! Clients carry a [`Session`] from agent to agent, for causal consistency. An agent that lags
+//! behind the session rejects the request, and no agent shows a note before the notes that its
+//! writer had seen.
+//! Source: Terry and others, "Session guarantees for weakly consistent replicated data", 1994;
+//! Lloyd and others, "Don't settle for eventual", 2011.
 
 use crate::causality::{Actor, Context, Siblings};
 use crate::hash;
@@ -25,53 +27,53 @@ use std::sync::Arc;
 use std::time::Duration;
 use thiserror::Error;
 
-/// What a note is about. It is a key among those of [`Key`](crate::model::Key), so its numbers go on
-/// where those end.
+/// The service or instance that a note applies to. It shares the key space with
+/// [`Key`](crate::model::Key), so its variant numbers continue where those end.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 pub enum Subject {
     /// All instances of a service.
     #[n(3)]
     Service(#[n(0)] String),
-    /// An instance on a host, by its id.
+    /// An instance, by host and instance ID.
     #[n(4)]
     Instance(#[n(0)] String, #[n(1)] String),
 }
 
-/// What somebody says about it.
+/// An annotation on a service or an instance.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Encode, Decode)]
 pub struct Note {
-    /// In the place of what its provider says.
+    /// Overrides the provider's weights.
     #[n(0)]
     pub weights: Option<Weights>,
-    /// Callers are kept away from it, though it may work.
+    /// Withholds the subject from callers, even if it is healthy.
     #[n(1)]
     pub is_disabled: bool,
-    /// For people.
+    /// A human-readable comment.
     #[n(2)]
     pub text: String,
 }
 
-/// All that counts of what was said about a subject.
+/// The current notes on a subject.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Notes {
-    /// More than one if they were written without knowledge of each other. Whoever writes with
-    /// `context` settles that.
+    /// More than one if they were written concurrently. A write with `context` resolves the
+    /// conflict.
     pub notes: Vec<Note>,
-    /// To be given back with the next write.
+    /// The causal context to pass back with the next write.
     pub context: Context,
-    /// Its writer knew notes about these subjects that this agent has waited for in vain. They may be
-    /// lost.
+    /// Subjects of notes that the writer had seen, and that this agent timed out waiting for. Those
+    /// notes may be lost.
     pub misses: Vec<Subject>,
 }
 
 impl Notes {
-    /// Whether callers are to be kept away. If opinions differ, they are.
+    /// Whether the subject is withheld from callers. If concurrent notes disagree, it is.
     #[must_use]
     pub fn is_disabled(&self) -> bool {
         self.notes.iter().any(|note| note.is_disabled)
     }
 
-    /// What callers are told. If opinions differ, the least weights count.
+    /// The notes' effect on query results. If concurrent notes disagree, the lowest weights win.
     pub(crate) fn mark(&self) -> Mark {
         let weights = self.notes.iter().filter_map(|note| note.weights);
         let weights = weights.min_by_key(|weights| (weights.passing, weights.warning));
@@ -79,56 +81,57 @@ impl Notes {
     }
 }
 
-/// What callers are told differently because of notes.
+/// The effect of notes on query results.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Mark {
     pub(crate) is_disabled: bool,
-    /// In the place of the provider's.
+    /// Overrides the provider's weights.
     pub(crate) weights: Option<Weights>,
 }
 
-/// What a client has read and written, for agents that may know less. As text it can go into a
-/// header or a cookie.
+/// The notes that a client has read and written, so that a lagging agent can be detected. Its text
+/// form fits in a header or a cookie.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 #[cbor(transparent)]
 pub struct Session(#[n(0)] BTreeMap<Subject, Context>);
 
-/// An agent does not know yet what a client knows. It may soon: the client waits, or asks another.
+/// The agent has not yet received a note that the client has seen. The client can wait and retry,
+/// or use another agent.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error("this agent does not know yet what this session has seen of {0:?}")]
 pub struct Behind(pub Subject);
 
-/// A text is no session or context.
+/// The text is not a valid session or context token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[error(
     "this text is no token of the registry; a new session knows nothing and can begin anywhere"
 )]
 pub struct BadToken;
 
-/// A note as it stands in its owner's map.
+/// A note as stored in its owner's map.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 struct Record {
     #[n(0)]
     siblings: Siblings<Note>,
-    /// What has to be known before this is shown.
+    /// Causal dependencies that must be visible before this note is.
     #[n(1)]
     after: Session,
 }
 
-/// All notes, as one agent knows them.
+/// One agent's view of all notes.
 #[derive(Clone, Debug)]
 pub(crate) struct Board {
     actor: Actor,
     subjects: BTreeMap<Subject, Entry>,
-    /// What has come before that on which it rests, and when.
+    /// Notes that arrived before their dependencies, with the arrival time.
     waiting: Vec<(Subject, Record, Time)>,
 }
 
 #[derive(Clone, Debug, Default)]
 struct Entry {
-    /// What is shown.
+    /// The visible state.
     known: Record,
-    /// Which contexts are in which owner's map.
+    /// The context that each owner's map holds for this subject.
     owners: BTreeMap<Arc<str>, Context>,
     misses: BTreeSet<Subject>,
 }
@@ -147,7 +150,7 @@ impl Board {
         }
     }
 
-    /// Whether this agent has seen all that a client has.
+    /// Checks that this agent has seen everything that the session has.
     pub(crate) fn check(&self, session: &Session) -> Result<(), Behind> {
         match session.0.iter().find(|(subject, context)| !self.covers(subject, context)) {
             Some((subject, _)) => Err(Behind(subject.clone())),
@@ -155,7 +158,8 @@ impl Board {
         }
     }
 
-    /// Makes the record of a new note, and the session of its writer. Both still have to be taken.
+    /// Builds the encoded key and record for a new note. The caller still has to write them and
+    /// update the session.
     pub(crate) fn write(
         &self,
         subject: &Subject,
@@ -184,8 +188,7 @@ impl Board {
         Ok((message::encode(subject).into(), message::encode(&record).into()))
     }
 
-    /// Takes what an owner says about a subject. Returns the subjects about which something else is
-    /// shown now.
+    /// Applies an owner's record for a subject. Returns the subjects whose visible notes changed.
     pub(crate) fn hear(
         &mut self,
         now: Time,
@@ -203,14 +206,14 @@ impl Board {
         self.show(now)
     }
 
-    /// An owner does not have it any more. What it has said still counts.
+    /// Records that an owner no longer holds the subject's notes. The notes remain in effect.
     pub(crate) fn lose(&mut self, owner: &str, subject: &Subject) {
         if let Some(entry) = self.subjects.get_mut(subject) {
             entry.owners.remove(owner);
         }
     }
 
-    /// Shows what rests on nothing unknown any more, or has waited for too long.
+    /// Makes pending notes visible once their dependencies have arrived or the wait has timed out.
     pub(crate) fn show(&mut self, now: Time) -> Vec<Subject> {
         let mut shown = Vec::new();
         let is_ready = |board: &Board, (_, record, since): &(Subject, Record, Time)| {
@@ -232,13 +235,13 @@ impl Board {
         shown
     }
 
-    /// When something has waited for too long.
+    /// When the next pending note times out.
     pub(crate) fn deadline(&self) -> Option<Time> {
         self.waiting.iter().map(|(_, _, since)| *since + DEPENDENCY_MAX).min()
     }
 
-    /// Notes that no living agent has in its map as a whole, and that this agent is the one to take
-    /// over: the one whose name and the subject have the greatest hash.
+    /// Notes that no live agent holds completely and that this agent should adopt. Rendezvous
+    /// hashing picks the adopter: the agent whose name hashes highest with the subject.
     pub(crate) fn orphans(&self, me: &str, living: &BTreeSet<Arc<str>>) -> Vec<(Packed, Packed)> {
         let orphans = self.subjects.iter().filter(|(subject, entry)| {
             let context = entry.known.siblings.context();
@@ -263,14 +266,15 @@ impl Board {
 }
 
 impl Session {
-    /// The client has read this, or written it.
+    /// Records that the client has read or written this context.
     pub fn see(&mut self, subject: &Subject, context: &Context) {
         if context != &Context::default() {
             self.0.entry(subject.clone()).or_default().join(context);
         }
     }
 
-    /// The client has written this. All that it had seen before comes with that.
+    /// Records a write. It replaces the session's contents, because the write depends on everything
+    /// the client had seen.
     pub(crate) fn wrote(&mut self, subject: &Subject, context: &Context) {
         *self = Session([(subject.clone(), context.clone())].into());
     }
@@ -282,7 +286,7 @@ impl Session {
     }
 }
 
-/// Tokens are hexadecimal, so that they fit into any header.
+/// Tokens are hexadecimal, so that they are valid in any header.
 macro_rules! token {
     ($($type:ty)*) => {$(
         impl fmt::Display for $type {
@@ -331,12 +335,12 @@ fn check(subject: &Subject, note: &Note) -> Result<(), Refused> {
     if bytes > VALUE_MAX { Err(Refused::Long { what, bytes, max: VALUE_MAX }) } else { Ok(()) }
 }
 
-/// For how long a note waits for those that its writer knew. Comparisons bring them within seconds,
-/// if anybody still has them.
+/// How long a note waits for its dependencies. Anti-entropy delivers them within seconds if any
+/// agent still has them.
 const DEPENDENCY_MAX: Duration = Duration::from_secs(60);
-/// Notes about one subject that contradict each other. People write them, and look at them.
+/// Maximum number of conflicting notes on one subject. Notes are written and resolved by people.
 const SIBLINGS_MAX: usize = 16;
-/// Subjects of all notes together. A note is an exception, not a way to register.
+/// Maximum number of subjects with notes. Notes are meant for exceptions, not as a way to register.
 const SUBJECTS_MAX: usize = 10_000;
-/// Of a token, in bytes before they become text.
+/// Maximum size of a token, in bytes before hex encoding.
 const TOKEN_MAX: usize = 4096;

@@ -1,29 +1,32 @@
-//! What one agent says: a map that only it writes, with a version for each record.
+//! One agent's records: a single-writer map with a version for each record.
 //!
-//! Versions come from one counter of the owner, so a single number says how much of its state
-//! somebody knows. Invariants: up to `version`, each key has its latest value here, and none that
-//! the owner has deleted; and (`collected`, `version`) never goes back within a generation.
+//! The owner draws all versions from one counter, so a single number describes how much of its
+//! state a replica has.
+//! Invariants: up to `version`, each key has its latest value here, and no deleted key remains;
+//! (`collected`, `version`) never decreases within a generation.
 //! Source: van Renesse, Dumitriu, Gough, Thomas, "Efficient reconciliation and flow control for
-//! anti-entropy protocols", LADIS 2008. Deviation: new records are taken out of order too, since a
-//! caller wants to know at once that an instance has failed.
+//! anti-entropy protocols", LADIS 2008.
+//! Deviation: new records are also applied out of order, because callers need to know immediately
+//! that an instance has failed.
 
 use crate::message::{Delta, Have, Item, Rumour, Statement};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Bytes of a key or a value, as the owner has encoded it. Copies share them.
+/// A key or a value, as encoded by its owner. Clones share the bytes.
 pub(crate) type Packed = Arc<[u8]>;
 
-/// One agent's records, as far as they are known.
+/// A replica of one agent's records.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Owner {
-    /// When the agent has started. A later start begins a new map.
+    /// Identifies the agent's start. A later start begins a new map.
     generation: u64,
     version: u64,
-    /// Tombstones up to this version are gone. Who knows less must begin anew.
+    /// Tombstones up to this version were garbage-collected. A replica that is further behind must
+    /// start over.
     collected: u64,
     records: BTreeMap<Packed, Record>,
-    /// The newest statement of the owner, while something of it is missing.
+    /// The owner's newest statement, kept while some of its records are missing.
     statement: Option<Box<Statement>>,
 }
 
@@ -34,18 +37,18 @@ pub(crate) struct Record {
     pub(crate) value: Option<Packed>,
 }
 
-/// What has happened to a record.
+/// A change to a record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum What {
-    /// It is there, new or with another value.
+    /// The record was created or updated.
     Set { version: u64, value: Packed },
     /// Its owner has deleted it.
     Deleted,
-    /// Its owner does not have it any more, and nobody knows why.
+    /// Its owner no longer has it, and no deletion was seen.
     Vanished,
 }
 
-/// A change of an owner's records.
+/// A changed key and its change.
 pub(crate) type Changed = (Packed, What);
 
 impl Owner {
@@ -58,7 +61,7 @@ impl Owner {
         self.generation
     }
 
-    /// Up to which version everything is known.
+    /// The version up to which this replica is complete.
     pub(crate) fn version(&self) -> u64 {
         self.version
     }
@@ -80,8 +83,8 @@ impl Owner {
         Have { owner, generation, collected, version }
     }
 
-    /// The owner itself writes. `above` is a version that this one has to exceed. Returns it, and
-    /// the one that it replaces.
+    /// Performs a local write by the owner. The new version exceeds `above`. Returns the new
+    /// version, and the version that it replaces.
     pub(crate) fn write(
         &mut self,
         key: Packed,
@@ -93,32 +96,33 @@ impl Owner {
         (self.version, old.map(|old| old.version))
     }
 
-    /// The owner itself begins a new generation with what it has.
+    /// Starts a new generation on the owner, keeping the current records.
     pub(crate) fn renew(&mut self, generation: u64) {
         self.generation = generation;
     }
 
-    /// Takes what the owner has told to all. Records of a lost rumour are still missing then, and
-    /// `version` stays where it is until they come.
+    /// Applies a rumour from the owner. If an earlier rumour was lost, `version` does not advance
+    /// until its records arrive.
     pub(crate) fn hear(&mut self, rumour: &Rumour<'_>, changes: &mut Vec<Changed>) {
         if rumour.statement.upto() <= self.collected {
-            return; // It is late: what it has may be deleted by now, and nobody would say so again.
+            return; // Stale: its records may be deleted by now, with the tombstones collected.
         }
         self.take(&rumour.items, changes);
         let older = self.statement.take().filter(|old| old.upto() > rumour.statement.upto());
         self.settle(older.unwrap_or_else(|| Box::new(rumour.statement.clone())));
     }
 
-    /// Takes what another agent knows of this owner, in the same generation.
+    /// Applies a delta from another agent, for the same generation.
     pub(crate) fn merge(&mut self, delta: &Delta<'_>, changes: &mut Vec<Changed>) {
         if delta.known < self.collected {
-            return; // What it has may be deleted by now, and nobody would say so again.
+            return; // Its records may be deleted by now, with the tombstones collected.
         }
         if self.version < delta.collected && self.collected < delta.collected {
             if delta.since > 0 {
-                return; // It was meant for somebody who knew more.
+                return; // The delta was computed for a replica that had more.
             }
-            // Too much has been deleted since: what is not in the sender's map may not stay here.
+            // Tombstones that this replica never saw were collected, so start over from the
+            // sender's map.
             let old = std::mem::replace(self, Owner::new(self.generation));
             (self.collected, self.statement) = (delta.collected, old.statement.clone());
             self.take(&delta.items, changes);
@@ -134,9 +138,9 @@ impl Owner {
         }
     }
 
-    /// All that is new to somebody who has this much, in the order of versions, until `room` is
-    /// used up; the caller must not come without any. At least one record goes, whatever its size.
-    /// `None` if there is nothing.
+    /// The delta for a replica that has `have`: its missing records in version order, until `room`
+    /// is used up. `room` must not be zero. At least one record is included, whatever its size.
+    /// Returns `None` if there is nothing to send.
     pub(crate) fn since<'a>(
         &'a self,
         owner: &'a str,
@@ -148,7 +152,7 @@ impl Owner {
             return None;
         }
         if same && have.collected > self.version {
-            return None; // It knows of deletions that are unknown here.
+            return None; // The peer knows of deletions that this replica has not seen.
         }
         let knows_deletions = have.version >= self.collected || have.collected >= self.collected;
         let since = if same && knows_deletions { have.version } else { 0 };
@@ -174,8 +178,9 @@ impl Owner {
         Some(Delta { owner, generation, collected, since, upto, items, known })
     }
 
-    /// Forgets tombstones up to this version. Returns whether they could be: what is missing might
-    /// be older than they are.
+    /// Garbage-collects tombstones up to this version. Returns `false` and does nothing if the
+    /// replica is not complete up to there, because a missing record might be older than a
+    /// tombstone.
     pub(crate) fn collect(&mut self, upto: u64) -> bool {
         if upto > self.version {
             return false;
@@ -196,7 +201,7 @@ impl Owner {
         self.records.values().any(|record| record.value.is_none() && record.version <= upto)
     }
 
-    /// Says what has become of the records of an older map that are not in this one.
+    /// Reports the live records of `old` that this map lacks, as deleted or vanished.
     pub(crate) fn replace(&self, old: &Owner, changes: &mut Vec<Changed>) {
         for (key, _) in old.records.iter().filter(|(_, record)| record.value.is_some()) {
             match self.records.get(key) {
@@ -207,7 +212,7 @@ impl Owner {
         }
     }
 
-    /// Takes the records that are newer than what is known.
+    /// Applies the items that are newer than the stored records.
     fn take(&mut self, items: &[Item<'_>], changes: &mut Vec<Changed>) {
         for item in items.iter().filter(|item| item.version > self.version) {
             let known = self.records.get(item.key);
@@ -230,7 +235,8 @@ impl Owner {
         }
     }
 
-    /// Goes on to the version of a statement if all of its records are there, else keeps it.
+    /// Advances to the statement's version if all of its records are present; otherwise keeps the
+    /// statement.
     fn settle(&mut self, statement: Box<Statement>) {
         if statement.upto() <= self.version {
             return;

@@ -1,8 +1,7 @@
-//! What this agent's own providers register, within limits.
+//! The records that this agent's providers register, and the limits on them.
 //!
-//! A provider that repeats itself costs nobody anything: only what is new gets a version and is
-//! told to others. A check that prints something else each time, with the same status, is heard of
-//! now and then.
+//! Repeating a registration is free: only changes get a version and are gossiped. If a check's
+//! output changes but its status does not, the update is delayed and gossiped only occasionally.
 
 use crate::limits::{self, INSTANCES_MAX, RECORD_MAX, RECORDS_MAX, Refused};
 use crate::message;
@@ -11,23 +10,23 @@ use crate::owner::{Owner, Packed};
 use base::Time;
 use std::collections::BTreeMap;
 
-/// This agent's own records, beside their bytes, which lie with those of all others.
+/// Bookkeeping for this agent's own records. The records themselves are stored in the catalogue.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Provider {
-    /// How many instances of each service it has.
+    /// Number of instances of each service.
     instances: BTreeMap<String, usize>,
     records: usize,
-    /// Outputs that wait, and until when.
+    /// Delayed check outputs, with the time each is due.
     outputs: BTreeMap<Key, (Time, Check)>,
     /// No output is due before this.
     next_output: Option<Time>,
 }
 
-/// A record to be written: key, value, and the version that it has to exceed.
+/// A pending write: key, value, and the version that it must exceed.
 pub(crate) type Write = (Packed, Option<Packed>, u64);
 
 impl Provider {
-    /// Counts what is there already.
+    /// Counts the existing records.
     pub(crate) fn new(own: &Owner) -> Provider {
         let mut provider = Provider::default();
         for value in own.records().filter_map(|(_, record)| record.value.as_ref()) {
@@ -38,7 +37,7 @@ impl Provider {
         provider
     }
 
-    /// Takes all of these records, or none. Those that are known already are left out.
+    /// Validates records and returns their writes, all or nothing. Unchanged records are skipped.
     pub(crate) fn register(
         &mut self,
         own: &Owner,
@@ -69,7 +68,7 @@ impl Provider {
         Ok(writes)
     }
 
-    /// Takes those of these records away that this agent has.
+    /// Returns the deletions for those of `keys` that this agent owns.
     pub(crate) fn deregister(&mut self, own: &Owner, keys: &[Key]) -> Vec<Write> {
         let mut writes = Vec::new();
         for key in keys {
@@ -84,19 +83,19 @@ impl Provider {
         writes
     }
 
-    /// Keeps a new output of a check for later, since its status is the same.
+    /// Delays a check's new output, because its status is unchanged.
     pub(crate) fn delay(&mut self, key: Key, check: Check, until: Time) {
         self.next_output = Some(self.next_output.map_or(until, |next| next.min(until)));
         let until = self.outputs.get(&key).map_or(until, |(until, _)| *until);
         self.outputs.insert(key, (until, check));
     }
 
-    /// What a check has said last, if others have not heard of it yet.
+    /// A check's latest result, if it has not been gossiped yet.
     pub(crate) fn delayed(&self, key: &Key) -> Option<&Check> {
         self.outputs.get(key).map(|(_, check)| check)
     }
 
-    /// The outputs that have waited long enough.
+    /// Takes the delayed outputs that are due.
     pub(crate) fn due(&mut self, now: Time) -> Vec<(Key, Value)> {
         if self.next_output.is_none_or(|next| next > now) {
             return Vec::new();
@@ -107,7 +106,7 @@ impl Provider {
         due
     }
 
-    /// When the first of them has.
+    /// When the next delayed output is due.
     pub(crate) fn deadline(&self) -> Option<Time> {
         self.next_output
     }
@@ -127,7 +126,7 @@ impl Provider {
         }
     }
 
-    /// Whether there is still room for what has just been counted.
+    /// Checks the limits after a record has been counted.
     fn check(&self, value: &Value, bytes: Option<&Packed>) -> Result<(), Refused> {
         let bytes = bytes.map_or(0, |bytes| bytes.len());
         if bytes > RECORD_MAX {
@@ -142,7 +141,7 @@ impl Provider {
     }
 }
 
-/// A key or a value as its owner keeps and sends it.
+/// Encodes a key or a value for storage and transmission.
 pub(crate) fn pack<T: minicbor::Encode<()>>(record: &T) -> Packed {
     message::encode(record).into()
 }

@@ -1,5 +1,4 @@
-//! One agent's registry: takes what its providers say, keeps it equal with all others', and answers
-//! callers.
+//! One agent's registry: accepts registrations, replicates them, and answers queries.
 
 use crate::catalogue::{Catalogue, Change};
 use crate::causality::{Actor, Context};
@@ -21,25 +20,27 @@ use std::time::Duration;
 
 /// One agent's registry.
 ///
-/// # For its host
+/// # The host's duties
 ///
-/// 1. Give it what the gossip layer brings, as [`Input`]s, and [`Input::TimerExpired`] when the
-///    [`deadline`](Machine::deadline) has come. Perform the [`Output`]s in order.
-/// 2. Begin with [`resume`](Registry::resume) if there is a saved state, and save one now and then.
-///    Register this agent's own [`Key::Node`], and what runs here if it is not there yet.
-/// 3. Answer callers from [`service`](Registry::service) and the other queries. They take less than
-///    a microsecond if nothing has changed, so one lock around the registry is enough.
-/// 4. To let a caller wait for a change, remember it under a [`Topic`] and look again when
-///    [`Output::Changed`] names that. Each answer has an index for this: see [`view`](crate::view).
+/// 1. Pass events from the gossip layer as [`Input`]s, and [`Input::TimerExpired`] when the
+///    [`deadline`](Machine::deadline) is reached. Perform the [`Output`]s in order.
+/// 2. Start with [`resume`](Registry::resume) if there is a saved state, and save the state
+///    periodically. Register this agent's own [`Key::Node`], and any local services that are not
+///    registered yet.
+/// 3. Serve callers with [`service`](Registry::service) and the other queries. They take less than
+///    a microsecond if nothing has changed, so a single lock around the registry is enough.
+/// 4. For a blocking query, park the caller under a [`Topic`] and query again when
+///    [`Output::Changed`] names that topic. Each result carries an index for this purpose: see
+///    [`view`](crate::view).
 #[derive(Clone, Debug)]
 pub struct Registry {
     replica: Replica,
     provider: Provider,
     directory: Directory,
     board: Board,
-    /// When to look for notes whose owners are gone.
+    /// When to next look for orphaned notes.
     next_adoption: Time,
-    /// When the state was saved with which it began.
+    /// When the state that this registry resumed from was saved.
     saved: Option<WallTime>,
 }
 
@@ -59,7 +60,7 @@ impl Machine for Registry {
                 topics.extend(self.note_changes(now, shown));
                 let due = self.provider.due(now);
                 if !due.is_empty() {
-                    // They were within the limits when they came.
+                    // The records were already within the limits when they were reported.
                     drop(self.register(now, &due, out));
                 }
             }
@@ -88,17 +89,17 @@ impl Machine for Registry {
     }
 }
 
-/// What this agent's providers do.
+/// Construction, and the operations of this agent's providers.
 impl Registry {
-    /// An agent that knows nothing yet.
+    /// Creates an empty registry.
     #[must_use]
     pub fn new(config: Config, now: Time, rng: Rng) -> Registry {
         Registry::with(config, now, rng, Catalogue::default())
     }
 
-    /// An agent that goes on with what it knew at its last start. It answers from that until it has
-    /// found others, and has registered again what it had. Of others it forgets everything if that
-    /// is older than [`Config::dead_max`].
+    /// Creates a registry from a saved state. It keeps its own registrations, and answers from the
+    /// saved state until it has synchronized with peers. If the state is older than
+    /// [`Config::dead_max`], other agents' records are discarded.
     #[must_use]
     pub fn resume(config: Config, now: Time, rng: Rng, state: State, at: WallTime) -> Registry {
         let is_old = state.age(at) >= config.dead_max;
@@ -125,13 +126,14 @@ impl Registry {
         registry
     }
 
-    /// What to write to disk now and then. Taking it is quick; [`State::encode`] may run elsewhere.
+    /// A snapshot to save periodically. Taking it is cheap; [`State::encode`] can run on another
+    /// thread.
     #[must_use]
     pub fn state(&self, at: WallTime) -> State {
         State::new(at, self.replica.catalogue().clone())
     }
 
-    /// Grows with each change of what this agent has registered.
+    /// Increases with each change to this agent's own records.
     #[must_use]
     pub fn own_version(&self) -> u64 {
         self.replica.own().version()
@@ -143,11 +145,11 @@ impl Registry {
         &self.replica.config().name
     }
 
-    /// Takes these records of hosts, instances and checks, in the place of older ones with the same
-    /// keys, and tells all other agents. It takes all of them, or none.
+    /// Registers hosts, instances and checks, replacing records with the same keys, and gossips
+    /// them. Either all records are accepted or none.
     ///
     /// # Errors
-    /// If one of them goes beyond a limit.
+    /// If a record exceeds a limit.
     pub fn register(
         &mut self,
         now: Time,
@@ -161,8 +163,9 @@ impl Registry {
         Ok(())
     }
 
-    /// Takes a record away, and tells all others. With a host go its instances and checks, with an
-    /// instance its checks, as far as this agent has registered them.
+    /// Deregisters a record and gossips the deletion. Deregistering a host also removes its
+    /// instances and checks, and deregistering an instance removes its checks, as far as this agent
+    /// owns them.
     ///
     /// # Errors
     /// If this agent has no such record.
@@ -181,8 +184,8 @@ impl Registry {
         Ok(())
     }
 
-    /// Takes what a check has found. Others hear of a new status at once, and of a new output
-    /// alone when [`Config::output_max`] has passed.
+    /// Records a check result. A status change is gossiped immediately; a change of only the output
+    /// is gossiped after [`Config::output_max`].
     ///
     /// # Errors
     /// If this agent has no such check.
@@ -209,7 +212,7 @@ impl Registry {
         self.register(now, &[(key, Value::Check(check))], out)
     }
 
-    /// What this agent has registered under a key, with the last output if it is a check.
+    /// This agent's own record for a key. For a check it includes the latest output.
     #[must_use]
     pub fn own(&self, key: &Key) -> Option<Value> {
         if let Some(check) = self.provider.delayed(key) {
@@ -219,7 +222,7 @@ impl Registry {
         record.value.as_ref().and_then(|value| minicbor::decode(value).ok())
     }
 
-    /// All that this agent has registered.
+    /// All of this agent's own records.
     pub fn all_own(&self) -> impl Iterator<Item = (Key, Value)> {
         let records = self.replica.own().records().filter(|(_, record)| record.value.is_some());
         let keys = records.filter_map(|(key, _)| minicbor::decode::<Key>(key).ok());
@@ -234,7 +237,7 @@ impl Registry {
         changed(self.take(now, changes), out);
     }
 
-    /// Takes what has changed in anybody's records.
+    /// Applies record changes from any owner.
     fn take(&mut self, now: Time, changes: Vec<Change>) -> Vec<Topic> {
         let (mut records, mut topics) = (Vec::new(), Vec::new());
         for change in changes {
@@ -256,7 +259,7 @@ impl Registry {
         topics
     }
 
-    /// Something else is said about these subjects now.
+    /// Propagates changed notes on these subjects to the directory.
     fn note_changes(&mut self, now: Time, shown: Vec<Subject>) -> Vec<Topic> {
         let mut topics = Vec::new();
         for subject in shown {
@@ -267,7 +270,7 @@ impl Registry {
         topics
     }
 
-    /// Takes over notes that would be lost with their owners.
+    /// Adopts notes that would otherwise be lost with their owners.
     fn adopt(&mut self, now: Time, out: &mut Vec<Output>) -> Vec<Topic> {
         let orphans = self.board.orphans(self.name(), self.replica.alive());
         let writes: Vec<Write> =
@@ -280,21 +283,21 @@ impl Registry {
     }
 }
 
-/// What anybody may say about services and instances.
+/// Notes on services and instances.
 impl Registry {
-    /// What is said about a subject. Give its `context` back with the next write, and let the
-    /// client's session [`see`](Session::see) it.
+    /// The notes on a subject. Pass their `context` back with the next write, and record it in the
+    /// client's session with [`see`](Session::see).
     #[must_use]
     pub fn notes(&self, subject: &Subject) -> Notes {
         self.board.get(subject)
     }
 
-    /// Says this about a subject, in the place of all that the writer has seen of it. The session
-    /// knows it from then on.
+    /// Writes a note that supersedes the notes the writer has seen on the subject, and records the
+    /// write in the session.
     ///
     /// # Errors
-    /// If the note goes beyond a limit, or this agent knows less than the client. Then another agent
-    /// may do, or the same one a moment later.
+    /// If the note exceeds a limit, or this agent lags behind the session. In the latter case, try
+    /// another agent or retry shortly.
     pub fn annotate(
         &mut self,
         now: Time,
@@ -311,19 +314,19 @@ impl Registry {
         Ok(())
     }
 
-    /// Whether this agent has seen all that a client has. Check it before an answer, if the client
-    /// must not be shown anything older than before.
+    /// Checks that this agent has seen everything that the session has. Call it before a query if
+    /// the client needs monotonic reads.
     ///
     /// # Errors
-    /// If not. Ask another agent, or try again after the next [`Output::Knows`].
+    /// If this agent lags behind. Use another agent, or retry after the next [`Output::Knows`].
     pub fn check(&self, session: &Session) -> Result<(), Behind> {
         self.board.check(session)
     }
 }
 
-/// What callers ask. An index is that of the answer's last change.
+/// Queries. The index returned with a result is that of the result's last change.
 impl Registry {
-    /// The instances of a service, and how they are. Empty if nobody knows of any.
+    /// The instances of a service and their health. Empty for an unknown service.
     pub fn service(&mut self, name: &str) -> Arc<ServiceView> {
         self.directory.service(name)
     }
@@ -343,70 +346,71 @@ impl Registry {
         self.directory.node(name)
     }
 
-    /// All checks with this status. Quick but for [`Status::Passing`], which most have.
+    /// All checks with this status. Fast except for [`Status::Passing`], which most checks have.
     pub fn checks(&mut self, status: Status) -> (u64, Vec<Judgement>) {
         self.directory.checks(status)
     }
 
-    /// Why an instance is offered to callers, or not: who says what. Empty if it simply works;
-    /// `None` if there is no such instance.
+    /// Why an instance is or is not offered to callers, and which agent reports what. Empty if it
+    /// is simply healthy; `None` if there is no such instance.
     pub fn why(&mut self, node: &str, id: &str) -> Option<Vec<Reason>> {
         self.directory.why(&self.replica.config().name, node, id)
     }
 
-    /// Whether several agents speak for a record. If one of them takes it away, that of another one
-    /// comes to light, which may be older.
+    /// Whether several agents claim a record. If one deregisters it, another agent's record becomes
+    /// visible, which may be older.
     #[must_use]
     pub fn is_contested(&self, key: &Key) -> bool {
         self.directory.is_contested(key)
     }
 
-    /// That of the last change of anything.
+    /// The index of the most recent change.
     #[must_use]
     pub fn index(&self) -> u64 {
         self.directory.index()
     }
 
-    /// Whether it may know a part only, since it has just started and has not compared itself with
-    /// anybody. A caller that can wait should; others should be told.
+    /// Whether the state may be incomplete, because the agent has just started and has not
+    /// synchronized with any peer. Callers should wait if they can, and otherwise be informed.
     #[must_use]
     pub fn is_partial(&self) -> bool {
         self.replica.is_partial()
     }
 
-    /// From when that part is, if it was read from disk. `None` as soon as it is known to be current.
+    /// When the state was saved, if it was loaded from disk. `None` as soon as the state is known
+    /// to be current.
     #[must_use]
     pub fn saved(&self) -> Option<WallTime> {
         self.saved.filter(|_| self.is_partial())
     }
 
-    /// Equal for two agents that know the same.
+    /// The hash of the whole state. It is equal on two agents that have the same state.
     #[must_use]
     pub fn hash(&self) -> u64 {
         self.replica.hash()
     }
 }
 
-/// What a check has found.
+/// A check result.
 #[derive(Clone, Copy, Debug)]
 pub struct Found<'a> {
-    /// The host that it is registered on.
+    /// The host that the check is registered on.
     pub node: &'a str,
-    /// Its id.
+    /// The check's ID.
     pub check: &'a str,
-    /// How things are.
+    /// The resulting status.
     pub status: Status,
-    /// What it has said. What goes beyond [`OUTPUT_MAX`] is cut off.
+    /// The check's output, which is truncated to [`OUTPUT_MAX`].
     pub output: &'a str,
-    /// When it ran. Only shown.
+    /// When the check ran. For display only.
     pub at: WallTime,
 }
 
-/// How often an agent looks for notes whose owners are gone. They stay gone for days before they are
-/// forgotten.
+/// How often an agent looks for orphaned notes. A failed owner is purged only after days, so there
+/// is no hurry.
 const ADOPTION: Duration = Duration::from_secs(60);
 
-/// The beginning of a text that may be kept, without half a character at its end.
+/// Truncates a check's output to the limit, at a character boundary.
 fn cut(output: &str) -> &str {
     &output[..output.floor_char_boundary(OUTPUT_MAX)]
 }

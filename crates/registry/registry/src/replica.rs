@@ -1,8 +1,8 @@
-//! Keeps an agent's records like everybody else's: rumours for speed, comparisons for certainty.
+//! Replication: rumours spread changes quickly, and anti-entropy guarantees convergence.
 //!
-//! What this agent writes goes to all others at once. What got lost on the way is found by the
-//! hashes that go with each ping, and fetched from a peer ([`comparing`]). Invariant: nobody but
-//! the owner changes a record, so two agents with equal hashes have equal records.
+//! This agent's writes are gossiped immediately. Lost rumours are detected through the state hash
+//! piggybacked on each ping, and the missing records are fetched from a peer ([`comparing`]).
+//! Invariant: only the owner changes a record, so two agents with equal hashes have equal records.
 
 mod calm;
 mod comparing;
@@ -24,13 +24,13 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// One agent's part in keeping all of them equal. It answers no callers: a simulation of very many
-/// agents needs no more than this.
+/// One agent's part in the replication protocol. It answers no queries, which is enough for
+/// simulations with very many agents.
 #[derive(Clone, Debug)]
 pub struct Replica {
     config: Config,
     catalogue: Catalogue,
-    /// What it says about its own newest versions.
+    /// The summary of this agent's newest versions.
     statement: Statement,
     comparing: Comparing,
     calm: Calm,
@@ -38,20 +38,20 @@ pub struct Replica {
     /// Owners with tombstones, and their versions at the last sweep.
     marked: Vec<(Arc<str>, u64, u64)>,
     timers: Timers<Timer>,
-    /// The hash that the host knows.
+    /// The hash last reported to the host.
     told: u64,
     is_partial: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Timer {
-    /// It has waited long enough for a peer to compare with.
+    /// The startup wait for a peer to synchronize with has ended.
     Started,
     /// Tombstones are old enough to be collected.
     Collect,
-    /// Agents of which only others have told might have shown up by now.
+    /// Owners known only from other agents' records should have appeared in the membership by now.
     Missing,
-    /// Some of the dead may have been so for long enough.
+    /// Some dead agents may be due for purging.
     Bury,
 }
 
@@ -69,14 +69,14 @@ impl Machine for Replica {
 }
 
 impl Replica {
-    /// An agent that knows nothing yet.
+    /// Creates an empty replica.
     #[must_use]
     pub fn new(config: Config, now: Time, rng: Rng) -> Replica {
         Replica::with(config, now, rng, Catalogue::default())
     }
 
-    /// An agent that goes on with what it knew. Its own records get a new generation, since others
-    /// may have heard more of the last one than was saved.
+    /// Creates a replica from saved state. Its own records get a new generation, because peers may
+    /// have received more of the previous one than was saved.
     pub(crate) fn with(
         mut config: Config,
         now: Time,
@@ -117,14 +117,14 @@ impl Replica {
         replica
     }
 
-    /// Writes records of this agent without a look at any limit, and tells all others.
+    /// Writes and gossips records of this agent, without checking any limits.
     pub fn write_all(&mut self, records: &[(Key, Value)], out: &mut Vec<Output>) {
         let write = |(key, value): &(Key, Value)| (pack(key), Some(pack(value)), 0);
         let writes: Vec<Write> = records.iter().map(write).collect();
         self.write(&writes, out);
     }
 
-    /// Takes a fact; appends what follows from it, and which records have changed.
+    /// Handles an input, and appends the resulting outputs and record changes.
     pub(crate) fn take_input(
         &mut self,
         now: Time,
@@ -159,19 +159,19 @@ impl Replica {
         self.tell(out);
     }
 
-    /// Whether it may know a part of the records only, since it has just started.
+    /// Whether the state may be incomplete, because the agent has just started.
     #[must_use]
     pub fn is_partial(&self) -> bool {
         self.is_partial
     }
 
-    /// Equal for two agents that know the same.
+    /// The hash of the whole state. It is equal on two agents that have the same state.
     #[must_use]
     pub fn hash(&self) -> u64 {
         self.catalogue.hash()
     }
 
-    /// Puts what equals other simulated agents' into the same memory.
+    /// Deduplicates state that is identical across simulated agents.
     pub fn share(&mut self, pool: &mut Pool) {
         self.catalogue.share(pool);
     }
@@ -184,24 +184,23 @@ impl Replica {
         &self.catalogue
     }
 
-    /// Agents that have records, and that the membership has not named in time. Each one is returned
-    /// once.
+    /// Agents that own records but did not appear in the membership in time. Each is returned once.
     pub(crate) fn missing(&mut self) -> Vec<Arc<str>> {
         self.dead.take_missing()
     }
 
-    /// All other agents that the membership takes for alive.
+    /// All other agents that the membership considers alive.
     pub(crate) fn alive(&self) -> &BTreeSet<Arc<str>> {
         self.dead.alive()
     }
 
-    /// What this agent says itself.
+    /// This agent's own records.
     pub(crate) fn own(&self) -> &Owner {
         self.catalogue.get(&self.config.name).expect("it is there from the start")
     }
 
-    /// Writes records of this agent, and tells all others. Each one gets a version above the one
-    /// that is given with it: that of another agent's record of the same key, which it replaces.
+    /// Writes and gossips records of this agent. Each record gets a version above the one passed
+    /// with it, which is the version of another agent's record that it supersedes.
     pub(crate) fn write(&mut self, writes: &[Write], out: &mut Vec<Output>) -> Vec<Change> {
         let name = self.config.name.clone();
         let statement = &mut self.statement;
@@ -230,8 +229,8 @@ impl Replica {
         changes.collect()
     }
 
-    /// Tells all, in as few rumours as they fit into. A record that fits into none is left to the
-    /// comparisons.
+    /// Gossips the items in as few rumours as possible. A record too large for a rumour is left to
+    /// anti-entropy.
     fn spread(&self, items: &[Item<'_>], out: &mut Vec<Output>) {
         let own = self.own();
         let mut rumour = Rumour {
@@ -256,7 +255,7 @@ impl Replica {
         }
     }
 
-    /// Tells the host the new hash, if there is one.
+    /// Reports the state hash to the host if it has changed.
     fn tell(&mut self, out: &mut Vec<Output>) {
         let hash = self.catalogue.hash();
         if hash != self.told {
@@ -280,7 +279,8 @@ impl Replica {
         }
     }
 
-    /// Drops the tombstones that were there at the last sweep already, and marks the others.
+    /// Drops the tombstones that already existed at the previous sweep, and marks the rest for the
+    /// next one.
     fn collect(&mut self) {
         for (name, generation, version) in std::mem::take(&mut self.marked) {
             let is_same = |owner: &Owner| owner.generation() == generation;
@@ -296,9 +296,9 @@ impl Replica {
             .collect();
     }
 
-    /// Whether it takes news of an owner from others. Of itself it knows better: if somebody
-    /// remembers more than it has said, that was an earlier life of this agent, with a clock that
-    /// ran ahead. It takes a later generation then.
+    /// Whether to accept a peer's updates about an owner. Updates about this agent itself are never
+    /// accepted. If a peer has a later state than this agent has written, it stems from an earlier
+    /// start whose clock was ahead, so the agent moves to a higher generation.
     fn accepts(&mut self, now: Time, owner: &str, generation: u64, version: u64) -> bool {
         if owner != self.config.name {
             return self.is_wanted(now, owner, generation);
@@ -323,12 +323,13 @@ impl Replica {
     }
 }
 
-/// A rumour as a command. Its subject are its keys: a later one of the same takes its place.
+/// Wraps a rumour in an output. The subject is a hash of its keys, so a later rumour with the same
+/// keys replaces it.
 fn told(rumour: &Rumour<'_>) -> Output {
     let keys = rumour.items.iter().map(|item| hash::of(item.key));
     let subject = keys.fold(0, |subject, key| hash::mix(subject ^ key));
     Output::Spread { subject, bytes: message::encode(rumour).into() }
 }
 
-/// Between two runs of the same timer, whatever the settings are.
+/// Minimum period of a repeating timer, regardless of the settings.
 const REPEAT_MIN: Duration = Duration::from_secs(1);

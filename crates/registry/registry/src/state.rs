@@ -1,8 +1,9 @@
-//! What an agent knows, as a file for its next start.
+//! The registry's state as a file, for the agent's next start.
 //!
-//! Then it can answer at once, before it has found any other agent, and registers again what runs
-//! here. The file begins with `QREG`, a version, the time and the length of the rest; a CRC-32C of
-//! all that ends it. A file that is not whole is refused as a whole: other agents know it better.
+//! With it, a restarted agent can answer queries before it has found any peer, and keeps its local
+//! registrations. The file starts with `QREG`, a version, the time and the length of the rest, and
+//! ends with a CRC-32C of everything before. A damaged file is rejected entirely, because peers
+//! have a better copy.
 
 use crate::catalogue::Catalogue;
 use crate::message::{self, Delta, Have};
@@ -10,8 +11,8 @@ use base::WallTime;
 use std::time::Duration;
 use thiserror::Error;
 
-/// What an agent knew at some time. Taking one copies next to nothing, so that it can be written
-/// while the registry goes on.
+/// A snapshot of an agent's state. Taking one copies almost nothing, so it can be written while the
+/// registry keeps running.
 #[derive(Clone, Debug)]
 pub struct State {
     /// When it was saved.
@@ -19,27 +20,27 @@ pub struct State {
     catalogue: Catalogue,
 }
 
-/// Why a saved state cannot be used. The agent begins without it.
+/// Why a saved state cannot be used. The agent starts without it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum Damaged {
-    /// Something else.
+    /// The file is not a saved state.
     #[error("this is no saved state of a registry")]
     Foreign,
-    /// A later version of this program has written it.
+    /// A later version of this program wrote the file.
     #[error("the saved state has version {0}; this program reads up to {VERSION}")]
     Newer(u8),
-    /// Its end is missing, or there is something behind it.
+    /// The file is truncated or has trailing bytes.
     #[error("the saved state should have {expected} bytes, and has {found}")]
     Length {
-        /// What it says itself.
+        /// The length according to the header.
         expected: u64,
-        /// What there is.
+        /// The actual length.
         found: u64,
     },
-    /// It is not what was written.
+    /// The checksum does not match.
     #[error("the saved state is damaged: its checksum does not match")]
     Checksum,
-    /// The checksum is right, and the records are not.
+    /// The checksum matches, but a record is invalid.
     #[error("the saved state is damaged at byte {0}")]
     Record(usize),
 }
@@ -53,20 +54,20 @@ impl State {
         self.catalogue
     }
 
-    /// How old it is. Zero if the clock went back.
+    /// The snapshot's age. Zero if the clock has gone backwards.
     #[must_use]
     pub fn age(&self, now: WallTime) -> Duration {
         Duration::from_millis(u64::try_from(now.0.saturating_sub(self.at.0)).unwrap_or(0))
     }
 
-    /// The part that one agent has registered. For the agent itself that is small, and quick to write.
+    /// Keeps only one agent's records. An agent's own records are small and quick to write.
     #[must_use]
     pub fn only(mut self, name: &str) -> State {
         self.catalogue.keep(name);
         self
     }
 
-    /// Takes what an agent has registered from another state, if it goes further there.
+    /// Replaces one agent's records with those from `other`, if they are newer there.
     pub fn renew(&mut self, name: &str, other: &State) {
         let reaches = |state: &State| {
             let owner = state.catalogue.get(name);
@@ -79,7 +80,7 @@ impl State {
         }
     }
 
-    /// The bytes of its file.
+    /// Encodes the state as the contents of its file.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         let mut bytes = Vec::new();
@@ -101,10 +102,10 @@ impl State {
         bytes
     }
 
-    /// Reads a file.
+    /// Decodes the contents of a file.
     ///
     /// # Errors
-    /// If it is not exactly what was written.
+    /// If the file is damaged or has an unknown format.
     pub fn decode(bytes: &[u8]) -> Result<State, Damaged> {
         let rest = bytes.strip_prefix(MAGIC).ok_or(Damaged::Foreign)?;
         match rest.first() {
@@ -140,14 +141,14 @@ fn catalogue(bytes: &[u8]) -> Result<Catalogue, Damaged> {
         let start = decoder.position();
         let delta: Option<Delta<'_>> = decoder.decode().ok();
         let delta = delta.filter(|delta| delta.since == 0 && message::is_good_delta(delta));
-        // What the next start makes of it comes later, all at once.
+        // Discard the changes: the registry derives them all at once when it resumes.
         catalogue.merge(&delta.ok_or(Damaged::Record(start))?, &mut Vec::new());
     }
     Ok(catalogue)
 }
 
 const MAGIC: &[u8] = b"QREG";
-/// Of the format. Fields that are added to records need no other one.
+/// The format version. Adding fields to records does not require a new one.
 const VERSION: u8 = 1;
 /// `MAGIC`, version, time and length.
 const HEADER: usize = 4 + 1 + 8 + 8;

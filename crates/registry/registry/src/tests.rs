@@ -1,18 +1,15 @@
-//! Scenarios: several registries over a network that fails.
+//! Scenario tests: several registries on a faulty network.
 //!
-//! Names of tests begin with the number of what they show, if it has one:
+//! | module | covers |
+//! |---|---|
+//! | `comparisons` | lost rumours, anti-entropy, deletions that race older copies, purging of dead agents |
+//! | `health` | health, the mass-failure guard, rolling restarts |
+//! | `limits` | registration limits and unusual names |
+//! | `notes` | sessions, causal dependencies, notes that outlive their writers |
+//! | `restarts` | partitions, full cluster restarts, one-way links |
+//! | `seeds` | random mixes of all of these |
 //!
-//! | numbers | what | module |
-//! |---|---|---|
-//! | 33 to 42, 79 | rumours get lost, comparisons find out, the dead stay dead | `comparisons` |
-//! | 46 to 48 | vectors, siblings, lost identities | `causality::tests` |
-//! | 49 to 54 | sessions, and notes that rest on others | `notes` |
-//! | 66, 67, 73, 74, 76 | partitions, restarts of all, links in one direction | `restarts` |
-//! | 68 to 72, 77 | health, guards, restarts one by one | `health` |
-//! | 75 | a deletion beats older copies that are still on their way | `comparisons`, as 35 |
-//! | 78 | notes outlive all | `notes` |
-//!
-//! `seeds` mixes all of them. 43 to 45 are the gossip layer's, 55 to 65 would need quorums.
+//! Version vectors, siblings and lost identities are tested in `causality::tests`.
 
 mod comparisons;
 mod health;

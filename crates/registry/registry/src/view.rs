@@ -1,9 +1,9 @@
-//! What callers are answered: snapshots that many of them share.
+//! Query results: immutable snapshots that many callers share.
 //!
-//! A view never changes. Its `index` does not go back while the agent runs, and stays the same as
-//! long as the answer does. So a caller can wait for a change of what it has asked for: it names
-//! the index that it has, and [`Output::Changed`](crate::Output::Changed) says when to look again.
-//! An index above the agent's own comes from another agent, and is answered at once.
+//! A view's `index` never decreases while the agent runs, and stays the same as long as the result
+//! does. This supports blocking queries: the caller passes the index it has, and
+//! [`Output::Changed`](crate::Output::Changed) signals when to query again. An index above the
+//! agent's own must be from another agent, so such a query returns immediately.
 
 use crate::contract::Presence;
 use crate::model::{Check, Node, Service, Status};
@@ -15,17 +15,17 @@ use std::sync::Arc;
 pub struct ServiceView {
     /// Its name.
     pub name: String,
-    /// When this answer was last another one.
+    /// The index of this result's last change.
     pub index: u64,
-    /// By host and id. Empty if nobody has registered any.
+    /// Sorted by host and ID. Empty if none is registered.
     pub instances: Vec<Listed>,
-    /// Why failed instances are offered, if they are.
+    /// Set while the mass-failure guard keeps offering failed instances.
     pub guard: Option<Guard>,
 }
 
 impl ServiceView {
-    /// The instances that callers should use. It is empty only if each one was deregistered, or says
-    /// itself that it does not work.
+    /// The instances that callers should use. Empty only if every instance was deregistered or
+    /// withdrawn, or is reported as failing by its own checks.
     pub fn offered(&self) -> impl Iterator<Item = &Instance> {
         let offered = self.instances.iter().filter(|listed| listed.standing.is_offered());
         offered.map(|listed| &*listed.instance)
@@ -35,24 +35,24 @@ impl ServiceView {
 /// An instance, and whether callers should use it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Listed {
-    /// What it is.
+    /// The instance.
     pub instance: Arc<Instance>,
-    /// What the registry makes of it, beside the others of its service.
+    /// Whether it is offered, taking the other instances of its service into account.
     pub standing: Standing,
 }
 
 /// Whether callers should use an instance, and why.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Standing {
-    /// It works.
+    /// It is healthy, and offered.
     Healthy,
-    /// It seems to fail, and so do too many others at once: see [`Guard`]. It is offered.
+    /// It appears to have failed, along with too many others at once: see [`Guard`]. It is offered.
     Guarded,
-    /// Nobody knows of a better one, and it did not say itself that it fails. It is offered.
+    /// No healthy instance is known, and this one's checks do not report a failure. It is offered.
     LastKnown,
-    /// It works, and has failed too often in a short time. It is not offered.
+    /// It is healthy, but has been flapping. It is not offered.
     Damped,
-    /// It fails, or its host does. It is not offered.
+    /// It or its host has failed. It is not offered.
     Failing,
 }
 
@@ -64,33 +64,34 @@ impl Standing {
     }
 }
 
-/// So many instances were lost at once that the registry rather doubts what it hears.
+/// The active mass-failure guard: so many instances were lost at once that the registry distrusts
+/// its own view.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Guard {
-    /// Since when.
+    /// When the guard became active.
     pub since: Time,
-    /// Instances that seem to fail, and are offered all the same.
+    /// Number of instances that appear to have failed but are still offered.
     pub lost: usize,
-    /// Those that work, and the lost ones.
+    /// Number of healthy and lost instances together.
     pub of: usize,
 }
 
-/// One instance of a service, with all that bears on it.
+/// One instance of a service, with its host and its checks.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Instance {
-    /// Where it runs.
+    /// The host it runs on.
     pub node: Arc<NodeView>,
-    /// Its name on that host.
+    /// Its ID on that host.
     pub id: String,
-    /// What its provider says of it.
+    /// Its registration.
     pub service: Service,
-    /// Its own checks, by their ids. Those of the host are the host's.
+    /// Its own checks, sorted by ID. The host's checks are in `node`.
     pub checks: Vec<CheckView>,
-    /// The worst of its checks', and of its host's.
+    /// The worst status of its checks and its host's checks.
     pub status: Status,
-    /// For some time its agent has not known it any more, and it has not deregistered it either.
+    /// Whether its agent has not had it for some time, without having deregistered it.
     pub is_vanished: bool,
-    /// The agent that speaks for it.
+    /// The agent that owns its record.
     pub owner: String,
     /// Index of its registration.
     pub created: u64,
@@ -99,7 +100,7 @@ pub struct Instance {
 }
 
 impl Instance {
-    /// Where it is to be called: its own address, else its host's.
+    /// The address to call it at: its own if it has one, otherwise its host's.
     #[must_use]
     pub fn address(&self) -> &str {
         if self.service.address.is_empty() {
@@ -115,16 +116,16 @@ impl Instance {
 pub struct NodeView {
     /// Its name.
     pub name: String,
-    /// What its agent says of it.
+    /// Its registration.
     pub node: Node,
-    /// What the membership says. `None` if it has no agent of its own. A suspicion does not renew
-    /// this view, since it changes no answer; [`Registry::why`](crate::Registry::why) names it.
+    /// Its membership state; `None` if it has no agent of its own. A suspicion does not refresh
+    /// this view, because it changes no result; [`Registry::why`](crate::Registry::why) reports it.
     pub presence: Option<Presence>,
-    /// Since when it says so.
+    /// When that membership state began.
     pub since: Time,
-    /// Checks of the host as a whole. That of the membership is among them, as [`MEMBER_CHECK`].
+    /// The host-level checks, including the membership check [`MEMBER_CHECK`].
     pub checks: Vec<CheckView>,
-    /// The worst of them.
+    /// The worst status of these checks.
     pub status: Status,
     /// Index of its registration.
     pub created: u64,
@@ -132,21 +133,21 @@ pub struct NodeView {
     pub modified: u64,
 }
 
-/// A host with all that runs there.
+/// A host with all its instances.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HostView {
     /// The host.
     pub node: Arc<NodeView>,
-    /// By their ids.
+    /// Its instances, sorted by ID.
     pub instances: Vec<Arc<Instance>>,
 }
 
 /// A check.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CheckView {
-    /// Its name on its host.
+    /// Its ID on its host.
     pub id: String,
-    /// What it has found.
+    /// Its definition and latest result.
     pub check: Check,
     /// Index of its registration.
     pub created: u64,
@@ -154,16 +155,17 @@ pub struct CheckView {
     pub modified: u64,
 }
 
-/// A check, with what it judges.
+/// A check, with the host and instance that it applies to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Judgement {
     /// The host.
     pub node: Arc<NodeView>,
-    /// The instance; `None` if the check judges the host.
+    /// The instance; `None` for a host check.
     pub instance: Option<Arc<Instance>>,
     /// The check.
     pub check: CheckView,
 }
 
-/// The id of the check that says whether a host's agent answers. Consul's clients look for it.
+/// The ID of the check that reports whether a host's agent is reachable. Consul's clients rely on
+/// this value.
 pub const MEMBER_CHECK: &str = "serfHealth";

@@ -1,7 +1,7 @@
-//! What a member has to do at which time.
+//! A member's timers.
 //!
-//! It does the same as `base::Timers`, which looks at all timers to find the next. A member that
-//! suspects half of its cluster has hundreds.
+//! This works like `base::Timers`, but keeps the timers sorted instead of scanning them all for the
+//! next one. A member that suspects half of its cluster has hundreds of timers.
 
 use base::Time;
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,14 +20,14 @@ impl<Name> Default for Agenda<Name> {
 }
 
 impl<Name: Ord + Copy> Agenda<Name> {
-    /// Sets `name` to expire at `at`, in place of what it was set to.
+    /// Sets `name` to expire at `at`, replacing its previous time.
     pub(crate) fn set(&mut self, name: Name, at: Time) {
         self.clear(name);
         self.at.insert(name, at);
         self.due.insert((at, name));
     }
 
-    /// Sets `name`, unless it expires earlier already.
+    /// Sets `name`, unless it is already set to expire earlier.
     pub(crate) fn set_by(&mut self, name: Name, at: Time) {
         if self.at.get(&name).is_none_or(|set| *set > at) {
             self.set(name, at);
@@ -40,7 +40,7 @@ impl<Name: Ord + Copy> Agenda<Name> {
         }
     }
 
-    /// The time at which the first of them expires.
+    /// When the earliest timer expires.
     pub(crate) fn deadline(&self) -> Option<Time> {
         self.due.first().map(|(at, _)| *at)
     }

@@ -1,9 +1,9 @@
-//! Certainty: members that know different things for some time compare what they know.
+//! Anti-entropy: members whose membership tables keep differing compare them.
 //!
-//! Each answer to a ping has a hash of what its sender knows. News on their way make hashes differ
-//! for a moment. If two stay different, something got lost, and the one that has pinged asks over a
-//! connection: first for hashes of parts of the ring, so that only parts that differ travel. A
-//! member that joins does the same, and differs everywhere.
+//! Every ack carries a digest of the sender's table. Updates in flight make digests differ briefly.
+//! If two digests stay different, an update was lost, and the member that sent the ping starts a
+//! comparison over a connection. It sends one hash per part of the ring, so that only the parts
+//! that differ are transferred. A joining member does the same, and finds that all parts differ.
 
 use crate::contract::{Call, CallId, Output, Silence};
 use crate::id::Id;
@@ -18,21 +18,21 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::Duration;
 
-/// With whom this member disagrees.
+/// The peers whose digests differ from this member's.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Comparing {
     differences: BTreeMap<Id, Difference>,
-    /// Whether a question is under way. One at a time is enough.
+    /// Whether a comparison is in flight. One at a time is enough.
     is_asking: bool,
-    /// The hashes at the last comparison, and how often they were the same before. Two members of
-    /// one name keep their friends apart for good, so the next one waits longer each time.
+    /// The digests at the last comparison, and how often they repeated. A name conflict keeps
+    /// tables different permanently, so repeated comparisons back off.
     last: (u32, u32),
     fruitless: u32,
-    /// No other one begins before.
+    /// The earliest time for the next comparison.
     next: Time,
 }
 
-/// The hashes of two members, and since when they are these.
+/// The digests of two members, and since when they have had these values.
 #[derive(Clone, Copy, Debug)]
 struct Difference {
     began: Time,
@@ -41,15 +41,15 @@ struct Difference {
     seen: Time,
 }
 
-/// While much changes, hashes never stay the same. Members that differ for so many times the usual
-/// duration compare nevertheless.
+/// Under constant change, digests never stay the same. Members compare anyway once they have
+/// differed for this many `settling` periods.
 const RESTLESS: u32 = 3;
 
-/// How long the answer may take. Of 10,000 members it has some megabytes.
+/// Timeout of a comparison. With 10,000 members the response is several megabytes.
 const COMPARE_WITHIN: Duration = Duration::from_secs(5);
 
 impl Swim {
-    /// Another member has sent the hash of what it knows.
+    /// Handles a digest received from another member.
     pub(crate) fn compare_digests(
         &mut self,
         now: Time,
@@ -91,7 +91,8 @@ impl Swim {
         self.ask_to_compare(Receiver { short: id.short(), address }, out);
     }
 
-    /// Looks whether a difference is still there. The next ping to that member may be minutes away.
+    /// Pings a peer to check whether its digest still differs. The next regular ping to it may be
+    /// minutes away.
     pub(crate) fn compare_again(&mut self, out: &mut Vec<Output>) {
         let differences = &self.comparing.differences;
         let last = differences.iter().max_by_key(|(_, difference)| difference.seen);
@@ -101,7 +102,7 @@ impl Swim {
         }
     }
 
-    /// Asks a member for all that it knows and this one does not.
+    /// Asks a member for the entries that differ from this member's table.
     pub(crate) fn ask_to_compare(&mut self, to: Receiver, out: &mut Vec<Output>) {
         let parts = self.members.parts();
         if let Some(me) = self.claim(self.me) {
@@ -111,7 +112,7 @@ impl Swim {
         }
     }
 
-    /// The answer of a member that was asked to compare.
+    /// Handles the response to a comparison.
     pub(crate) fn compared(
         &mut self,
         now: Time,
@@ -130,7 +131,8 @@ impl Swim {
         self.learn(now, answer.claims, out);
         let differ: BTreeSet<u32> = answer.parts.into_iter().collect();
         let differs = |id| differ.contains(&(part_of(id, parts) as u32));
-        // Whoever is still taken for dead, after all that the other knows, may be told as such.
+        // A member still considered dead after merging the peer's table may now be reported as
+        // dead.
         for (id, suspicion) in &mut self.suspicions {
             let is_dead = self.members.get(*id).is_some_and(|m| m.state == State::Dead);
             suspicion.is_private &= !(is_dead && differs(*id));
@@ -148,19 +150,20 @@ impl Swim {
         }
     }
 
-    /// What this member would tell of those in a part of the ring.
+    /// The claims that this member would share for a part of the ring.
     fn claims_in(&self, is_in: impl Fn(Id) -> bool) -> Vec<Claim> {
         let is_private = |id| self.suspicions.get(&id).is_some_and(|s| s.is_private);
         let ids = self.members.all().map(|(id, _)| id);
         ids.filter(|id| is_in(*id) && !is_private(*id)).filter_map(|id| self.claim(id)).collect()
     }
 
-    /// Takes over what another member knows better.
+    /// Merges the newer claims from another member's table.
     ///
-    /// Whoever was cut off takes all others for dead. So nobody dies by such a claim: the member is
-    /// asked itself, and can correct it.
+    /// A member that was partitioned considers all others dead. A claim received here therefore
+    /// never kills a live member: that member is suspected and probed, and can refute the claim.
     pub(crate) fn learn(&mut self, now: Time, claims: Vec<Claim>, out: &mut Vec<Output>) {
-        // A newcomer learns more than it knew. The others know that already.
+        // A joining member learns more than it knew. The others already have that, so do not gossip
+        // it.
         let is_news = claims.len() <= self.members.others();
         for mut claim in claims {
             let id = claim.record.id();
@@ -187,7 +190,7 @@ impl Swim {
         }
     }
 
-    /// Another member asks over a connection.
+    /// Handles another member's request over a connection.
     pub(crate) fn asked(&mut self, now: Time, call: CallId, bytes: &[u8], out: &mut Vec<Output>) {
         let mut answer = Answer { from: self.me, parts: vec![], claims: vec![], host: None };
         let question = minicbor::decode::<Question>(bytes);
@@ -196,7 +199,8 @@ impl Swim {
         self.counters.damaged += u64::from(question.is_err());
         self.counters.strangers += u64::from(is_strange);
         let Some(question) = question.ok().filter(|q| !is_strange && is_mine(q)) else {
-            // An empty answer ends the connection. The asker finds nobody whom it looked for.
+            // An empty response closes the connection, and tells the requester that its target is
+            // not here.
             return out.push(Output::Answer(call, Bytes::new()));
         };
         match question.what {
@@ -233,16 +237,16 @@ impl Swim {
     }
 }
 
-/// What another host has answered to this one's.
+/// Extracts the remote host's response to a request of the local host.
 pub(crate) fn host_answer(answer: Result<Bytes, Silence>) -> Result<Bytes, Silence> {
     let answer = minicbor::decode::<Answer>(&answer?).ok();
     answer.and_then(|answer| answer.host).ok_or(Silence::Refused)
 }
 
-/// Suspicions come and go, and do not make a difference.
+/// Treats suspect as alive: suspicions are transient and do not count as a difference.
 fn settled((version, state): (Version, State)) -> (Version, State) {
     (version, if state == State::Suspect { State::Alive } else { state })
 }
 
-/// Comparisons that change nothing become rarer up to 64 times.
+/// Comparisons that change nothing back off by up to a factor of 64.
 const DOUBLINGS_MAX: u32 = 6;

@@ -1,71 +1,75 @@
-//! How a member behaves. All members of a cluster should have the same settings.
+//! Protocol settings. All members of a cluster should use the same ones.
 
 use crate::Silence;
 use std::time::Duration;
 
-/// The settings of a member, given whole. [`Config::lan`] is the one to begin with.
+/// The complete settings of a member. Start from [`Config::lan`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Config {
-    /// Names the cluster. Members of others are not heard.
+    /// The cluster's name. Messages from other clusters are dropped.
     pub cluster: String,
-    /// Each member pings its neighbours once in this time, and every other time one more member. A
-    /// crash is noticed a third of it later on average.
+    /// The protocol period. Each member pings its neighbours once per period, and one additional
+    /// member every second period. On average, a crash is detected after a third of a period.
     pub period: Duration,
-    /// Each member pings so many that follow it on the ring, and expects pings of as many before it.
-    /// More of them notice a crash earlier, and cost as many pings.
+    /// How many successors on the ring each member pings; it expects pings from as many
+    /// predecessors. More neighbours detect a crash sooner, at the cost of more pings.
     pub neighbours: usize,
-    /// A ping is repeated after this time without an answer, or later if answers from that member
-    /// usually take longer. It must be longer than what a busy host takes to schedule a process.
+    /// Minimum ack timeout, after which a ping is retransmitted. The timeout is longer for members
+    /// with a longer round-trip time. It must exceed the scheduling delay on a busy host.
     pub answer_min: Duration,
-    /// It is repeated after this time at the latest.
+    /// Maximum ack timeout, before it is scaled by local health.
     pub answer_max: Duration,
-    /// So many others are asked to ping a member that does not answer.
+    /// How many members are asked to ping an unresponsive member (ping-req).
     pub helpers: usize,
-    /// Suspicions last this long, by what a connection has found.
+    /// Suspicion timeouts, by the outcome of the connection attempt.
     pub patience: Patience,
-    /// So many members beside those before it on the ring look after a member that is newly
-    /// suspected, on average.
+    /// How many members, on average, probe a newly suspected member in addition to its predecessors
+    /// on the ring.
     pub checkers: usize,
-    /// A process that accepts connections and does not answer is suspected after this time. Many
-    /// stall for a moment, and all would hear of each.
+    /// How long to wait before suspecting a process that accepts connections but does not respond.
+    /// Brief stalls are common, and each suspicion is gossiped to the whole cluster.
     pub hesitation: Duration,
-    /// So many confirmations make a suspicion as short as it can be: at most two.
+    /// How many confirmations reduce a suspicion timeout to its minimum: at most two.
     pub confirmations: usize,
-    /// News wait this long for others, before they travel together.
+    /// How long an update waits to be batched with others.
     pub batch: Duration,
-    /// News travel to so many members as soon as they are heard.
+    /// How many members an update is sent to as soon as it is received.
     pub fanout: usize,
-    /// What is not known to all yet travels again after this time, to half as many.
+    /// Interval at which queued updates are retransmitted, to half of `fanout` members.
     pub gossip_interval: Duration,
-    /// A member sends news this many times, and as often again for each digit of the cluster's size.
+    /// Retransmit multiplier: a member sends each update this many times, plus as many again for
+    /// each decimal digit of the cluster size.
     pub transmissions: u32,
-    /// A member whose timers are later than this has stalled, and accuses nobody of its silence. It
-    /// must be shorter than five times `answer_min`, which is how long others have for an answer.
+    /// If its timers fire later than this, a member assumes that it stalled itself, and suspects no
+    /// peer for that time. It must be less than five times `answer_min`, which is how long peers
+    /// have to respond.
     pub lateness: Duration,
-    /// Two members that know different things for this long compare them.
+    /// How long two members' digests must differ before they start anti-entropy.
     pub settling: Duration,
-    /// Seeds that do not belong to the cluster are asked again after this time. It is ten times as
-    /// long once others are there.
+    /// Retry interval for seeds that are not live members. It is ten times as long once this member
+    /// knows other live members.
     pub join_interval: Duration,
-    /// Dead members are tried again: each by one of the others in this time. All others together
-    /// make at least ten tries in it, so that few of them find the rest as soon.
+    /// Interval in which each dead member is probed once by some live member. The cluster makes at
+    /// least ten attempts per interval in total, so that a small group finds the rest just as
+    /// quickly.
     pub revival_interval: Duration,
-    /// The dead are remembered for this long and then count as having left, and those that have left
-    /// are remembered for as long again. A member that was away for longer needs a seed.
+    /// How long a dead member is remembered before it counts as having left. A member that has left
+    /// is remembered for as long again. A member that was away for longer needs a seed to rejoin.
     pub memory: Duration,
-    /// A member that leaves waits at most this long until others know it.
+    /// Maximum time that a leaving member waits for acknowledgements.
     pub farewell: Duration,
 }
 
-/// From the shortest to the longest time of a suspicion, by the kind of silence.
+/// The minimum and maximum suspicion timeout for each kind of failure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Patience {
-    /// The process is gone. There is still time for one that is being replaced.
+    /// The connection was refused, so the process has exited. This still leaves time for a quick
+    /// restart.
     pub refused: (Duration, Duration),
-    /// The host does not answer at all. A healthy member must hear of the suspicion in the shorter
-    /// time, and be heard.
+    /// The host does not respond at all. The minimum must be long enough for a healthy member to
+    /// learn of the suspicion and refute it.
     pub unreachable: (Duration, Duration),
-    /// The process stalls. The shorter time should be more than a pause for collecting garbage.
+    /// The process is stalled. The minimum should exceed a garbage collection pause.
     pub stalled: (Duration, Duration),
 }
 
@@ -84,7 +88,7 @@ const fn ms(ms: u64) -> Duration {
 }
 
 impl Config {
-    /// For the hosts of one site. A crash is known everywhere within two seconds.
+    /// Settings for a LAN. All members learn of a crash within two seconds.
     #[must_use]
     pub fn lan(cluster: &str) -> Config {
         Config {
@@ -115,7 +119,7 @@ impl Config {
         }
     }
 
-    /// For hosts far from each other, over lines that lose more.
+    /// Settings for a WAN, with higher latency and more packet loss.
     #[must_use]
     pub fn wan(cluster: &str) -> Config {
         Config {
@@ -139,7 +143,7 @@ impl Config {
         }
     }
 
-    /// For processes on one machine: short times, which tests like too.
+    /// Settings for processes on one machine. The short timeouts also suit tests.
     #[must_use]
     pub fn local(cluster: &str) -> Config {
         Config {

@@ -1,4 +1,4 @@
-//! What a member is told, and what it commands.
+//! The inputs and outputs of a member.
 
 use crate::id::Name;
 use crate::record::Record;
@@ -8,132 +8,133 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Facts.
+/// Events and requests that the host passes to a member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Input {
-    /// The deadline has come.
+    /// The deadline has been reached.
     TimerExpired,
-    /// A datagram, deciphered if the cluster has keys.
+    /// A received datagram, already decrypted if the cluster has keys.
     Datagram {
-        /// Who sent it.
+        /// The sender's address.
         from: SocketAddr,
-        /// All of it.
+        /// The whole datagram.
         bytes: Bytes,
     },
-    /// Another member asks something over a connection.
+    /// A request from another member, received over a connection.
     Asked {
-        /// To be named in the answer.
+        /// The ID to use in the response.
         call: CallId,
-        /// Who asks.
+        /// The requester's address.
         from: SocketAddr,
-        /// The question.
+        /// The encoded request.
         bytes: Bytes,
     },
-    /// How a question of this member has ended.
+    /// The outcome of one of this member's requests.
     Answered {
-        /// Which one.
+        /// The request's ID.
         call: CallId,
-        /// The answer, or what kind of silence there was.
+        /// The response, or how the request failed.
         answer: Result<Bytes, Silence>,
     },
-    /// Joins the cluster that these addresses belong to, and stays in touch with them for good.
+    /// Joins the cluster through these seed addresses. Seeds are retried whenever they are not live
+    /// members.
     Join(Vec<SocketAddr>),
-    /// Members that an earlier life of this one knew. They need not be there any more.
+    /// Members known before this member restarted. They may no longer exist.
     Remember(Vec<Arc<Record>>),
-    /// Leaves the cluster in peace. [`Output::Gone`] says when the others know.
+    /// Leaves the cluster gracefully. [`Output::Gone`] signals completion.
     Leave,
-    /// An operator says that a failed member will not come back. Nothing happens if it lives.
+    /// An operator declares that a failed member will not return. Ignored if the member is alive.
     ForceLeave(Name),
-    /// What others are told of this member, from now on: at most [`META_MAX`](crate::META_MAX)
-    /// bytes, or the member panics.
+    /// Sets this member's metadata, which is gossiped to all members. Panics if it is longer than
+    /// [`META_MAX`](crate::META_MAX) bytes.
     Describe(Bytes),
-    /// Tells all members, of those alive now, what the host wants to tell. A later message on the
-    /// same subject takes the place of one that is still on its way.
+    /// Gossips a rumour from the host to all members that are currently alive. A later rumour on
+    /// the same subject replaces one that is still being spread.
     Spread {
-        /// What it is about.
+        /// Identifies the rumour's subject.
         subject: u64,
-        /// At most [`RUMOUR_MAX`](crate::RUMOUR_MAX) bytes, or the member panics.
+        /// The payload. Panics if it is longer than [`RUMOUR_MAX`](crate::RUMOUR_MAX) bytes.
         bytes: Bytes,
     },
-    /// A hash of what the host knows, for its peers to compare.
+    /// A hash of the host's state, advertised to peers for comparison.
     Knows(u64),
-    /// The host asks a member something, over a connection.
+    /// A request from the host to another member's host, over a connection.
     Ask(Call),
-    /// The host answers what [`Output::Asked`] has brought.
+    /// The host's response to an [`Output::Asked`].
     Answer(CallId, Bytes),
 }
 
-/// Commands.
+/// Commands and notifications for the host.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Output {
-    /// Sends a datagram.
+    /// Send a datagram.
     Datagram {
-        /// To whom.
+        /// The destination.
         to: SocketAddr,
-        /// All of it.
+        /// The whole datagram.
         bytes: Bytes,
     },
-    /// Connects, asks, and tells by [`Input::Answered`] how that went.
+    /// Connect, send a request, and report the outcome with [`Input::Answered`].
     Ask(Call),
-    /// Answers a question, and closes its connection.
+    /// Send the response to a request, and close its connection.
     Answer(CallId, Bytes),
-    /// Something has changed.
+    /// The membership has changed.
     Event(Event),
-    /// Another host has told this to all.
+    /// A rumour from another member's host.
     Heard(Bytes),
-    /// A peer's hash of what its host knows. It comes with each ping and answer.
+    /// The hash of a peer host's state, piggybacked on each ping and ack.
     Knows {
         /// The peer's name.
         name: Name,
         /// Its hash.
         hash: u64,
     },
-    /// Another host asks this one something.
+    /// A request from another member's host to this host.
     Asked {
-        /// To be named in the answer.
+        /// The ID to use in the response.
         call: CallId,
-        /// The question.
+        /// The request.
         bytes: Bytes,
     },
-    /// How a question of the host has ended.
+    /// The outcome of one of the host's requests.
     Answered {
-        /// Which one.
+        /// The request's ID.
         call: CallId,
-        /// The answer, or what kind of silence there was.
+        /// The response, or how the request failed.
         answer: Result<Bytes, Silence>,
     },
-    /// This member has left, and the others know it.
+    /// This member has left: enough peers have acknowledged it, or the wait has timed out.
     Gone,
 }
 
-/// A question over a connection.
+/// A request over a connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Call {
-    /// Comes back with the answer.
+    /// The ID to pass back with the outcome.
     pub id: CallId,
-    /// Whom to ask.
+    /// The destination.
     pub to: SocketAddr,
-    /// The question.
+    /// The encoded request.
     pub bytes: Bytes,
-    /// How long to wait for a connection and the answer. Then it is [`Silence`].
+    /// Timeout for connecting and receiving the response. After it, the outcome is a [`Silence`].
     pub within: Duration,
 }
 
-/// Names a question, among those of one side.
+/// Identifies a request. IDs are unique only among those of the side that assigns them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct CallId(pub u64);
 
-/// Why no answer came. The later ones ask for more patience.
+/// Why a request got no response. Later variants have longer suspicion timeouts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 #[cbor(index_only)]
 pub enum Silence {
-    /// The host is there, and nobody listens.
+    /// The connection was refused: the host is up, but no process listens.
     #[n(0)]
     Refused,
-    /// There was no connection in time.
+    /// The connection attempt timed out.
     #[n(1)]
     Unreachable,
-    /// The connection was accepted, and then nothing came in time.
+    /// The connection was accepted, but the response timed out.
     #[n(2)]
     Stalled,
 }
@@ -141,26 +142,26 @@ pub enum Silence {
 /// A change of the membership.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
-    /// A member is there, for the first time or again.
+    /// A member has joined or rejoined.
     Joined(Name),
-    /// A member says something else of itself.
+    /// A member has changed its metadata or address.
     Updated(Name),
-    /// A member does not answer, says another one.
+    /// A member is suspected to have failed.
     Suspected {
-        /// Who is silent.
+        /// The suspected member.
         name: Name,
-        /// Who says so.
+        /// The member that suspects it.
         by: Name,
-        /// What a connection to it has found.
+        /// How the connection to it failed.
         why: Silence,
     },
-    /// A suspected member has answered.
+    /// A suspected member has refuted the suspicion.
     Refuted(Name),
-    /// A member is taken for dead.
+    /// A member has been declared dead.
     Failed(Name),
-    /// A member has left in peace.
+    /// A member has left gracefully.
     Left(Name),
-    /// Two members have one name. The first one keeps it.
+    /// Two members have the same name. The first one keeps it.
     Conflict {
         /// The name.
         name: Name,

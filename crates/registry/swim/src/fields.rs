@@ -1,4 +1,4 @@
-//! How single fields are written: a module for each type that CBOR does not know.
+//! Field encodings: one module for each type that has no built-in CBOR encoding.
 
 use crate::id::Id;
 use minicbor::decode::Error as Unreadable;
@@ -36,7 +36,7 @@ pub(crate) mod text {
     }
 }
 
-/// Records, which tables and news share.
+/// Records in an `Arc`, which the member table and updates share.
 pub(crate) mod shared {
     use super::{Unreadable, Unwritten, Write};
     use crate::Record;
@@ -59,7 +59,7 @@ pub(crate) mod shared {
     }
 }
 
-/// Bytes as bytes.
+/// `Bytes` as a CBOR byte string.
 pub(crate) mod octets {
     use super::{Unreadable, Unwritten, Write};
     use bytes::Bytes;
@@ -78,7 +78,7 @@ pub(crate) mod octets {
     }
 }
 
-/// Bytes that may be missing.
+/// Optional bytes.
 pub(crate) mod optional {
     use super::{Unreadable, Unwritten, Write};
     use bytes::Bytes;

@@ -1,15 +1,16 @@
-//! How well a member itself does, judged by what it misses: Lifeguard's local health.
+//! Lifeguard's local health: a member's estimate of its own health, based on the responses it
+//! misses.
 //!
-//! Source: Dadgar, Phillips, Currey, "Lifeguard", 2017, section III.A. Deviation: the time for an
-//! answer grows, and the rhythm of pings stays.
+//! Source: Dadgar, Phillips, Currey, "Lifeguard", 2017, section III.A.
+//! Deviation: poor health lengthens the ack timeout, but not the protocol period.
 
 use std::time::Duration;
 
-/// 0 is healthy, [`WORST`] is not at all.
+/// The score: 0 is healthy, and [`WORST`] is the maximum.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Health(u8);
 
-/// A member waits up to nine times as long for an answer.
+/// The worst score, at which a member waits nine times as long for an ack.
 const WORST: u8 = 8;
 
 impl Health {

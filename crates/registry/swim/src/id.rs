@@ -1,7 +1,8 @@
-//! Names, and the numbers that stand for them.
+//! Member names and their numeric IDs.
 //!
-//! A name's [`Id`] is its place on the ring that says who watches whom, and its upper half stands
-//! for the name in datagrams. So it must be the same in each build and on each machine.
+//! A name's [`Id`] is its position on the ring that determines which members monitor each other,
+//! and the ID's upper half identifies the member in datagrams. The hash must therefore be the same
+//! in every build and on every machine.
 
 pub(crate) use base::mix;
 use std::fmt;
@@ -10,16 +11,16 @@ use std::sync::Arc;
 /// The name of a member, unique in its cluster: 1 to [`NAME_MAX`] bytes.
 pub type Name = Arc<str>;
 
-/// The longest name, in bytes: host names are at most 253 bytes, and their first label 63. A record
-/// with such a name and the largest description still fits into a datagram.
+/// Maximum name length, in bytes. Host names are at most 253 bytes, and their first label 63. A
+/// record with such a name and the largest metadata still fits in a datagram.
 pub const NAME_MAX: usize = 253;
 
 /// The hash of a name.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct Id(pub(crate) u64);
 
-/// The upper half of an id. Two of 10,000 members share one in 1 % of all clusters; then the
-/// sender's address tells them apart.
+/// The upper half of an ID. In 1 % of clusters with 10,000 members, two members share one; the
+/// sender's address then distinguishes them.
 pub(crate) type Short = u32;
 
 impl Id {
@@ -31,12 +32,12 @@ impl Id {
         (self.0 >> 32) as Short
     }
 
-    /// The first id that has this upper half.
+    /// The lowest ID with this upper half.
     pub(crate) const fn first(short: Short) -> Id {
         Id((short as u64) << 32)
     }
 
-    /// The last one.
+    /// The highest ID with this upper half.
     pub(crate) const fn last(short: Short) -> Id {
         Id(((short as u64) << 32) | u32::MAX as u64)
     }
@@ -48,7 +49,7 @@ impl fmt::Debug for Id {
     }
 }
 
-/// FNV-1a, with SplitMix64's last steps: neighbouring names must lie far apart on the ring.
+/// FNV-1a followed by SplitMix64's finalizer, so that similar names land far apart on the ring.
 pub(crate) fn hash(bytes: &[u8]) -> u64 {
     let sum = bytes.iter().fold(0xcbf2_9ce4_8422_2325_u64, |sum, byte| {
         (sum ^ u64::from(*byte)).wrapping_mul(0x0000_0100_0000_01b3)

@@ -1,4 +1,4 @@
-//! How a member comes, stays in touch, and goes.
+//! Joining, reconnecting and leaving.
 
 use crate::contract::{Event, Output};
 use crate::id::Id;
@@ -12,7 +12,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-/// The addresses by which the member finds its cluster, each with who has answered there.
+/// The seed addresses through which the member finds its cluster, each with the member that last
+/// responded there.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Seeds(BTreeMap<SocketAddr, Seed>);
 
@@ -22,7 +23,7 @@ struct Seed {
     is_asked: bool,
 }
 
-/// Who knows already that this member leaves.
+/// The progress of a graceful leave: which peers have acknowledged it.
 #[derive(Clone, Debug)]
 pub(crate) struct Farewell {
     until: Time,
@@ -30,10 +31,10 @@ pub(crate) struct Farewell {
     asked: BTreeSet<u16>,
 }
 
-/// So often the living try one of the dead in an interval, however few they are.
+/// Minimum number of probes of dead members per interval, across the cluster, however small it is.
 const REVIVALS_MIN: u64 = 10;
 
-/// So many others must know that a member has left before it may go. They tell the rest.
+/// How many peers must acknowledge a leave before the member may exit. They gossip it to the rest.
 const FAREWELLS: usize = 3;
 
 impl Swim {
@@ -46,15 +47,15 @@ impl Swim {
         self.ask_seeds(now, out);
     }
 
-    /// Asks all seeds that do not belong to the cluster. They may have been dead when this member
-    /// started, or lie behind a partition.
+    /// Contacts all seeds that are not live members. They may have been down when this member
+    /// started, or be on the other side of a partition.
     pub(crate) fn ask_seeds(&mut self, now: Time, out: &mut Vec<Output>) {
         if self.seeds.0.is_empty() {
             return;
         }
         let is_alone = self.members.others() == 0;
         let wait = self.config.join_interval * if is_alone { 1 } else { 10 };
-        // Members that have started together should not all ask in the same moment.
+        // Jitter, so that members that started together do not all retry at once.
         let wait = wait.mul_f64(0.75 + self.rng.below(500) as f64 / 1000.0);
         self.agenda.set(Timer::Seeds, now + wait);
         let lives = |id| self.members.get(id).is_some_and(|member| member.state.is_living());
@@ -76,7 +77,8 @@ impl Swim {
         }
     }
 
-    /// Takes members from an earlier life for alive, until they are silent, and asks some of them.
+    /// Adds members known before a restart as alive until probes show otherwise, and synchronizes
+    /// with a few of them.
     pub(crate) fn remember(&mut self, now: Time, records: Vec<Arc<Record>>, out: &mut Vec<Output>) {
         let claim = |record| Claim { record, state: State::Alive, accusation: None };
         let others = records.into_iter().filter(|record| record.id() != self.me);
@@ -116,7 +118,7 @@ impl Swim {
         self.say_farewell(now, out);
     }
 
-    /// Tells some more members that this one leaves, until enough have answered.
+    /// Announces the leave to a few more members, until enough have acknowledged it.
     pub(crate) fn say_farewell(&mut self, now: Time, out: &mut Vec<Output>) {
         let Stage::Leaving(farewell) = &self.stage else { return };
         if self.members.others() == 0 || now >= farewell.until {
@@ -149,7 +151,7 @@ impl Swim {
         out.push(Output::Gone);
     }
 
-    /// Gives up a failed member, which counts as having left from now on.
+    /// Marks a failed member as having left.
     pub(crate) fn force_leave(&mut self, now: Time, name: &str, out: &mut Vec<Output>) {
         self.give_up(now, Id::of(name), out);
     }
@@ -162,8 +164,9 @@ impl Swim {
         }
     }
 
-    /// Tries one of the dead: it may live behind a partition that has healed. Together the living
-    /// try each of the dead about once in the interval, and make some tries in any case.
+    /// Pings a random dead member, which may be alive behind a partition that has healed. Together,
+    /// the live members ping each dead member about once per interval, with a minimum number of
+    /// attempts.
     pub(crate) fn revive(&mut self, now: Time, out: &mut Vec<Output>) {
         let (dead, living) = (self.members.dead() as u64, self.living() as u64);
         if dead == 0 {
@@ -185,7 +188,7 @@ impl Swim {
         }
     }
 
-    /// Gives up those that are dead for long, and forgets those that have left long ago.
+    /// Marks long-dead members as having left, and removes members that left long ago.
     pub(crate) fn forget(&mut self, now: Time, out: &mut Vec<Output>) {
         let memory = self.config.memory;
         let gone = self.members.all().filter(|(id, m)| *id != self.me && !m.state.is_living());
@@ -203,14 +206,15 @@ impl Swim {
                 self.suspicions.remove(&id);
             }
         }
-        // A rumour may wander for long, behind partitions, so its origin stays known if it can.
+        // A partition can delay a rumour for long, so keep each origin's window while there is
+        // room.
         let members = &self.members;
         if self.rumours.origins() > members.others() + NEWCOMERS_MAX / 2 {
             self.rumours.retain(|id| members.get(id).is_some());
         }
     }
 
-    /// Tells the host that two members have one name, once for each address.
+    /// Reports a name conflict to the host, once per address.
     pub(crate) fn conflict(&mut self, id: Id, record: &Record, out: &mut Vec<Output>) {
         let (name, address) = (record.name.clone(), record.address);
         if self.conflicts.insert(id, address) != Some(address) {

@@ -1,4 +1,4 @@
-//! What a member believes of others: which claim counts, and what follows from it.
+//! The membership state machine: which claim about a member wins, and what follows from it.
 
 use crate::contract::{Event, Output, Silence};
 use crate::id::{Id, Name};
@@ -12,7 +12,7 @@ use crate::wire::News;
 use base::Time;
 
 impl Swim {
-    /// What this member would say of one that it knows.
+    /// This member's current claim about a known member.
     pub(crate) fn claim(&self, id: Id) -> Option<Claim> {
         let member = self.members.get(id)?;
         let suspicion = self.suspicions.get(&id).filter(|_| member.state != State::Left);
@@ -23,7 +23,7 @@ impl Swim {
         })
     }
 
-    /// Somebody says how a member is.
+    /// Handles a gossiped claim.
     pub(crate) fn claimed(&mut self, now: Time, claim: Claim, out: &mut Vec<Output>) {
         if !claim.is_valid() {
             self.counters.damaged += 1;
@@ -33,7 +33,7 @@ impl Swim {
         if id == self.me {
             return self.claimed_of_me(now, claim, out);
         }
-        // A suspicion alone brings nobody into the table.
+        // A suspicion alone does not add a member to the table.
         let is_known = self.members.get(id).is_some();
         if (is_known || claim.state != State::Suspect) && self.counts(now, id, &claim, out) {
             self.believe(now, id, claim.clone(), out);
@@ -41,7 +41,7 @@ impl Swim {
         }
     }
 
-    /// Whether a claim about another member is newer than what is known.
+    /// Whether a claim about another member supersedes the table's entry.
     pub(crate) fn counts(
         &mut self,
         now: Time,
@@ -70,13 +70,14 @@ impl Swim {
         is_newer
     }
 
-    /// Two members have one name. The first keeps it while it lives, so that is looked at.
+    /// Handles a name conflict. The first member keeps the name while it is alive, so probe it.
     fn contested(&mut self, now: Time, id: Id, claim: &Claim, out: &mut Vec<Output>) {
         self.conflict(id, &claim.record, out);
         self.probe(now, id, out);
     }
 
-    /// One more accuser. Each makes the suspicion shorter, so it is passed on.
+    /// Merges a confirmation from another accuser. Each one shortens the suspicion, so it is
+    /// gossiped.
     fn confirmed(&mut self, now: Time, id: Id, claim: &Claim) {
         let Some(suspicion) = self.suspicions.get_mut(&id) else { return };
         let accusation = claim.accusation.as_ref();
@@ -88,7 +89,7 @@ impl Swim {
         }
     }
 
-    /// Changes the table, and tells the host.
+    /// Applies a claim to the table, and reports the change to the host.
     pub(crate) fn believe(&mut self, now: Time, id: Id, claim: Claim, out: &mut Vec<Output>) {
         let Claim { record, state, accusation } = claim;
         let before = self.members.get(id).cloned();
@@ -142,7 +143,7 @@ impl Swim {
             out.push(Output::Event(Event::Suspected { name, by, why: accusation.why }));
         }
         let is_witness = accusation.by == [self.me.short()];
-        // Who stalls has time, and those that watch it will look anyway.
+        // A stalled member has a long timeout, and its neighbours will probe it anyway.
         let is_urgent = accusation.why != Silence::Stalled;
         let suspicion = Suspicion { began: now, accusation, is_witness, is_private: false };
         self.suspicions.insert(id, suspicion);
@@ -152,7 +153,7 @@ impl Swim {
         }
     }
 
-    /// Sets the time at which a suspicion ends.
+    /// Sets the timer at which a suspicion expires.
     pub(crate) fn plan_end(&mut self, id: Id) {
         let is_suspect = self.members.get(id).is_some_and(|m| m.state == State::Suspect);
         if let Some(suspicion) = self.suspicions.get(&id).filter(|_| is_suspect) {
@@ -163,8 +164,8 @@ impl Swim {
         }
     }
 
-    /// This member gets no answer from another. If it is deaf itself, it keeps that to itself: all
-    /// others would have to correct it.
+    /// Suspects a member after a failed probe. If this member received nothing at all meanwhile
+    /// (`is_deaf`), it does not gossip the suspicion, which would probably have to be refuted.
     pub(crate) fn accuse(
         &mut self,
         now: Time,
@@ -194,7 +195,7 @@ impl Swim {
         }
     }
 
-    /// A suspicion has lasted long enough.
+    /// Declares a member dead when its suspicion expires.
     pub(crate) fn bury(&mut self, now: Time, id: Id, out: &mut Vec<Output>) {
         let Some(mut claim) = self.claim(id).filter(|claim| claim.state == State::Suspect) else {
             return;
@@ -211,7 +212,8 @@ impl Swim {
         }
     }
 
-    /// A member that was heard itself is not what this one thought of it while it heard nobody.
+    /// Records that a datagram arrived. If this member privately suspected the sender, the
+    /// suspicion is dropped.
     pub(crate) fn heard_from(&mut self, now: Time, sender: Option<Id>, out: &mut Vec<Output>) {
         self.last_heard = now;
         let Some(id) = sender else { return };
@@ -227,7 +229,7 @@ impl Swim {
         }
     }
 
-    /// Somebody says how this member is. It alone knows, and corrects it.
+    /// Handles a claim about this member itself, and refutes it if it is wrong.
     fn claimed_of_me(&mut self, now: Time, claim: Claim, out: &mut Vec<Output>) {
         if !matches!(self.stage, Stage::Here) {
             return;
@@ -239,7 +241,7 @@ impl Swim {
         }
         let is_right = claim.state == State::Alive && *claim.record == me;
         if is_right || claim.record.version() < me.version() {
-            // Whoever says this has missed something.
+            // The sender has missed an update.
             if !is_right && !self.queue.has(Subject::Member(self.me)) {
                 self.announce(now);
             }
@@ -257,7 +259,7 @@ impl Swim {
         self.announce(now);
     }
 
-    /// Tells the others what this member says of itself.
+    /// Gossips this member's own record.
     pub(crate) fn announce(&mut self, now: Time) {
         if let Some(claim) = self.claim(self.me) {
             self.tell(now, &News::Claim(claim));
@@ -265,7 +267,7 @@ impl Swim {
     }
 }
 
-/// What the host hears of a change.
+/// The events to report to the host for a change.
 fn events(before: Option<&Member>, after: &Member) -> Vec<fn(Name) -> Event> {
     let Some(before) = before else {
         return if after.state.is_living() { vec![Event::Joined] } else { Vec::new() };

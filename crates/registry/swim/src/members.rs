@@ -1,8 +1,9 @@
-//! The table of members: a ring in the order of hashed names, which also says who watches whom.
+//! The member table: a ring ordered by name hash, which also determines which members monitor each
+//! other.
 //!
-//! It includes the member itself, and those that are dead or have left, until they are forgotten.
-//! Invariant: [`Members::digest`] is the sum over all that are there now, and the turn has each
-//! other living member exactly once.
+//! It includes this member, and keeps dead and departed members until they expire.
+//! Invariant: [`Members::digest`] is the sum over all current entries, and `turn` contains every
+//! other live member exactly once.
 
 use crate::id::{Id, Short, mix};
 use crate::record::{Record, State};
@@ -14,19 +15,19 @@ use std::ops::Bound::{Excluded, Unbounded};
 use std::ops::RangeBounds;
 use std::sync::Arc;
 
-/// What is known of one member. There are as many in the world as members squared.
+/// The table's entry for one member. A cluster of n members has n² entries in total.
 #[derive(Clone, Debug)]
 pub(crate) struct Member {
     pub(crate) record: Arc<Record>,
     pub(crate) state: State,
-    /// When it came into this state, by the clock of who has the table.
+    /// When it entered this state, by the local clock.
     pub(crate) since: Time,
     pub(crate) round_trip: RoundTrip,
 }
 
 impl Member {
-    /// What it adds to the digest. Suspicions come and go, so they do not count. Who has left is
-    /// forgotten at some time, and not by all in the same moment.
+    /// Its contribution to the digest. Suspicions are transient, so they do not count. Members that
+    /// left contribute nothing, because peers remove them at different times.
     fn digest(&self) -> u64 {
         match self.state {
             State::Alive | State::Suspect => self.record.hash(),
@@ -41,9 +42,9 @@ pub(crate) struct Members {
     me: Id,
     all: BTreeMap<Id, Member>,
     digest: u64,
-    /// The others that live, shuffled.
+    /// The other live members, in shuffled probe order.
     turn: Vec<Id>,
-    /// Up to here they have had their turn.
+    /// Index of the next member to probe.
     next: usize,
     dead: usize,
 }
@@ -57,7 +58,7 @@ impl Members {
         self.all.get(&id)
     }
 
-    /// The living or dead member whom these four bytes mean. `address` decides among several.
+    /// Resolves a short ID to a live or dead member. `address` disambiguates collisions.
     pub(crate) fn named(&self, short: Short, address: Option<SocketAddr>) -> Option<Id> {
         let mut found = self.all.range(Id::first(short)..=Id::last(short));
         let (first, _) = found.next()?;
@@ -65,7 +66,7 @@ impl Members {
         Some(closer.map_or(*first, |(id, _)| *id))
     }
 
-    /// Puts a member in, or changes one.
+    /// Inserts or updates a member.
     pub(crate) fn put(&mut self, id: Id, member: Member, rng: &mut Rng) {
         let lives = member.state.is_living();
         self.digest = self.digest.wrapping_add(member.digest());
@@ -80,7 +81,7 @@ impl Members {
         }
     }
 
-    /// Forgets a member.
+    /// Removes a member.
     pub(crate) fn remove(&mut self, id: Id) {
         let before = self.all.remove(&id);
         self.discount(before.as_ref());
@@ -96,8 +97,8 @@ impl Members {
         }
     }
 
-    /// A new one has its turn at a random time: members that join together would otherwise all ask
-    /// the same one.
+    /// Inserts a new member at a random position of the probe order. Otherwise, members that join
+    /// together would all probe the same peer.
     fn enter(&mut self, id: Id, rng: &mut Rng) {
         let at = rng.below(self.turn.len() as u64 + 1) as usize;
         self.turn.push(id);
@@ -118,12 +119,12 @@ impl Members {
         }
     }
 
-    /// A hash of who is there, in which version, and who is dead.
+    /// A hash of the live members, their versions, and the dead members.
     pub(crate) fn digest(&self) -> u32 {
         (self.digest >> 32) as u32
     }
 
-    /// The hashes of equal parts of the ring, as many as a power of two says.
+    /// The hashes of `parts` equal parts of the ring. `parts` must be a power of two.
     pub(crate) fn digests(&self, parts: usize) -> Vec<u32> {
         let mut digests = vec![0_u64; parts];
         for (id, member) in &self.all {
@@ -133,7 +134,7 @@ impl Members {
         digests.into_iter().map(|digest| (digest >> 32) as u32).collect()
     }
 
-    /// How many parts to compare: a few members in each.
+    /// How many parts to compare, so that each holds a few members.
     pub(crate) fn parts(&self) -> usize {
         (self.all.len() / PART_MEMBERS).next_power_of_two().min(PARTS_MAX)
     }
@@ -142,7 +143,7 @@ impl Members {
         self.all.iter().map(|(id, member)| (*id, member))
     }
 
-    /// The number of others that live.
+    /// The number of other live members.
     pub(crate) fn others(&self) -> usize {
         self.turn.len()
     }
@@ -151,20 +152,20 @@ impl Members {
         self.dead
     }
 
-    /// The next others on the ring that nobody suspects.
+    /// The nearest successors on the ring that are alive and not suspected.
     pub(crate) fn after(&self, count: usize) -> impl Iterator<Item = Id> {
         let ring = self.all.range((Excluded(self.me), Unbounded)).chain(self.all.range(..self.me));
         ring.filter(|(_, member)| member.state == State::Alive).map(|(id, _)| *id).take(count)
     }
 
-    /// Those before this one, from the nearest on.
+    /// The nearest predecessors that are alive and not suspected, nearest first.
     pub(crate) fn before(&self, count: usize) -> impl Iterator<Item = Id> {
         let rest = self.all.range((Excluded(self.me), Unbounded)).rev();
         let ring = self.all.range(..self.me).rev().chain(rest);
         ring.filter(|(_, member)| member.state == State::Alive).map(|(id, _)| *id).take(count)
     }
 
-    /// The next living members on the ring.
+    /// The nearest live successors on the ring, including suspects.
     pub(crate) fn successors(&self, count: usize) -> impl Iterator<Item = Id> {
         let living = |range: (std::ops::Bound<Id>, std::ops::Bound<Id>)| {
             let range = self.all.range((range.start_bound().cloned(), range.end_bound().cloned()));
@@ -175,7 +176,7 @@ impl Members {
             .take(count)
     }
 
-    /// The next one of all others, in a random order that changes when all have had their turn.
+    /// The next member to probe. The order is reshuffled after each full round.
     pub(crate) fn next_in_turn(&mut self, rng: &mut Rng) -> Option<Id> {
         if self.next >= self.turn.len() {
             self.next = 0;
@@ -188,7 +189,7 @@ impl Members {
         id
     }
 
-    /// Some other living members, each at most once and none that is `except`.
+    /// Up to `count` distinct random live members, excluding this member and `except`.
     pub(crate) fn some(&self, count: usize, except: Option<Id>, rng: &mut Rng) -> Vec<Id> {
         let mut chosen = Vec::with_capacity(count);
         if self.turn.len() <= count * 2 {
@@ -208,13 +209,13 @@ impl Members {
     }
 }
 
-/// The part of the ring in which an id lies.
+/// The part of the ring that contains an ID.
 pub(crate) fn part_of(id: Id, parts: usize) -> usize {
     debug_assert!(parts.is_power_of_two());
     ((u128::from(id.0) * parts as u128) >> 64) as usize
 }
 
-/// Two members that compare tell each other this many records for each difference, on average.
+/// Average number of members per part, and thus of records transferred per difference.
 const PART_MEMBERS: usize = 8;
-/// The most parts: their hashes take 5 KiB.
+/// Maximum number of parts. Their hashes take 5 KiB.
 pub(crate) const PARTS_MAX: usize = 1024;

@@ -1,19 +1,19 @@
-//! News that not all members know yet. What was sent least goes first, then what is newest.
+//! The queue of updates to gossip. The least-sent update goes first, and among those the newest.
 //!
-//! Invariant: no more than [`QUEUE_MAX`] are kept, one for each subject, and each leaves after as
-//! many times as the sender allows.
+//! Invariant: at most [`QUEUE_MAX`] updates are kept, one per subject, and each is removed when it
+//! reaches the retransmit limit.
 
 use crate::id::Id;
 use crate::record::Version;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What news are about. Newer ones about the same take the place of the older.
+/// The subject of an update. A newer update replaces an older one on the same subject.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Subject {
-    /// How a member is.
+    /// A member's state.
     Member(Id),
-    /// What a host says of something.
+    /// A host's rumour, by origin and subject.
     Rumour(Id, u64),
 }
 
@@ -31,11 +31,11 @@ struct Item {
     bytes: Vec<u8>,
 }
 
-/// How often it was sent, and when it was put in.
+/// The sort key: how often the update was sent, and when it was queued.
 type Place = (u32, Reverse<u64>);
 
 impl Queue {
-    /// Puts news in, unless there are newer ones about the same.
+    /// Queues an update, unless a newer one on the same subject is queued.
     pub(crate) fn put(&mut self, subject: Subject, version: Version, bytes: Vec<u8>) {
         if self.items.get(&subject).is_some_and(|item| item.version > version) {
             return;
@@ -64,13 +64,13 @@ impl Queue {
         self.items.is_empty()
     }
 
-    /// Whether there is something that was not sent at all.
+    /// Whether an update has never been sent.
     pub(crate) fn is_fresh(&self) -> bool {
         self.order.first().is_some_and(|((sent, _), _)| *sent == 0)
     }
 
-    /// Adds as many news to a datagram as fit into `budget` bytes. Each counts as sent once more, and
-    /// leaves when that was `sent_max` times.
+    /// Appends as many updates to a datagram as fit in `budget` bytes. An update is removed once it
+    /// has been sent `sent_max` times.
     pub(crate) fn fill(&mut self, datagram: &mut Vec<u8>, budget: usize, sent_max: u32) {
         let mut taken = Vec::new();
         for (_, subject) in &self.order {
@@ -94,10 +94,10 @@ impl Queue {
     }
 }
 
-/// The most news that a member keeps, which is more than its cluster should have members. Of more,
-/// those are dropped that were sent most.
+/// Maximum number of queued updates, which is more than a cluster should have members. On overflow,
+/// the most-sent update is dropped.
 const QUEUE_MAX: usize = 16_384;
-/// No news are shorter, in bytes.
+/// Lower bound on the size of an update, in bytes.
 const NEWS_MIN: usize = 24;
 
 #[cfg(test)]
@@ -109,7 +109,7 @@ mod tests {
         Subject::Member(Id(number))
     }
 
-    /// The first bytes of what the next datagram has.
+    /// The first byte of each update in the next datagram.
     fn next(queue: &mut Queue, budget: usize) -> Vec<u8> {
         let mut datagram = Vec::new();
         queue.fill(&mut datagram, budget, 3);

@@ -1,9 +1,10 @@
-//! What members say about a member: the owner's record, and how it is.
+//! Claims about a member: its own record, and its state.
 //!
-//! Of two claims about one member the later wins: by generation, then incarnation, then state. So
-//! the order in which claims arrive does not matter. Source: Das, Gupta, Motivala, "SWIM", 2002,
-//! section 4.2. Deviations: a member that has started again has a greater generation, so it need
-//! not know its old incarnation; a dead one that is alive says so with a greater incarnation.
+//! Of two claims about one member, the later one wins: by generation, then incarnation, then state.
+//! The order in which claims arrive therefore does not matter.
+//! Source: Das, Gupta, Motivala, "SWIM", 2002, section 4.2.
+//! Deviations: a restarted member has a higher generation, so it need not know its old incarnation;
+//! a member that was wrongly declared dead refutes that with a higher incarnation.
 
 use crate::Silence;
 use crate::id::{Id, NAME_MAX, Name, Short, hash, mix};
@@ -12,30 +13,30 @@ use minicbor::{Decode, Encode};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-/// The longest description of a member, in bytes. It travels in datagrams beside others.
+/// Maximum size of a member's metadata, in bytes. It shares datagrams with other updates.
 pub const META_MAX: usize = 512;
 
-/// What a member says of itself. Nobody else changes it.
+/// A member's description of itself. No other member changes it.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Record {
     /// Its name.
     #[cbor(n(0), with = "crate::fields::text")]
     pub name: Name,
-    /// Where it hears datagrams, and accepts connections.
+    /// The address on which it receives datagrams and accepts connections.
     #[cbor(n(1), with = "crate::fields::address")]
     pub address: SocketAddr,
-    /// Grows with each start of the member.
+    /// Increases with each start of the member.
     #[n(2)]
     pub generation: u64,
-    /// Grows each time that the member has to correct others, or changes what it says.
+    /// Increases whenever the member refutes a claim or changes its metadata.
     #[n(3)]
     pub incarnation: u32,
-    /// What its host tells the others: at most [`META_MAX`] bytes.
+    /// Metadata from its host: at most [`META_MAX`] bytes.
     #[cbor(n(4), with = "crate::fields::octets")]
     pub meta: Bytes,
 }
 
-/// How far a member's record is: generation, then incarnation.
+/// The version of a member's record: generation, then incarnation.
 pub(crate) type Version = (u64, u32);
 
 impl Record {
@@ -47,7 +48,7 @@ impl Record {
         (self.generation, self.incarnation)
     }
 
-    /// Whether all lengths are within their limits, and all counters can still grow.
+    /// Whether all lengths are within their limits, and all counters can still increase.
     pub(crate) fn is_valid(&self) -> bool {
         (1..=NAME_MAX).contains(&self.name.len())
             && self.meta.len() <= META_MAX
@@ -55,7 +56,7 @@ impl Record {
             && self.incarnation < INCARNATION_MAX
     }
 
-    /// A hash of all that it says.
+    /// A hash of all fields.
     pub(crate) fn hash(&self) -> u64 {
         let place = crate::fields::address::to_bytes(&self.address);
         [hash(&place), self.generation, u64::from(self.incarnation), hash(&self.meta)]
@@ -64,25 +65,25 @@ impl Record {
     }
 }
 
-/// A greater generation is refused. Whoever takes milliseconds reaches it in 140,000 years.
+/// Generations from here on are rejected. A millisecond timestamp reaches this in 140,000 years.
 const GENERATION_MAX: u64 = 1 << 52;
-/// A greater incarnation is refused: one that cannot grow could not be corrected.
+/// Incarnations from here on are rejected, because a claim at the maximum could not be refuted.
 const INCARNATION_MAX: u32 = 1 << 31;
 
-/// How a member is, in the order in which one state overrules the other.
+/// A member's state. At the same version, a later variant overrides an earlier one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 #[cbor(index_only)]
 pub enum State {
-    /// It answers.
+    /// It responds to probes.
     #[n(0)]
     Alive,
-    /// Somebody gets no answers from it.
+    /// A member's probe of it has failed.
     #[n(1)]
     Suspect,
-    /// It is taken for dead.
+    /// It has been declared dead.
     #[n(2)]
     Dead,
-    /// It has left in peace, or an operator or a long time has given it up.
+    /// It left gracefully, was removed by an operator, or has been dead for a long time.
     #[n(3)]
     Left,
 }
@@ -95,22 +96,22 @@ impl State {
     }
 }
 
-/// Who says that a member is silent, and in which way.
+/// Which members suspect a member, and how their probes failed.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Accusation {
-    /// The kind of silence that asks for the most patience, of those that were found.
+    /// Of the failures observed, the one with the longest suspicion timeout.
     #[n(0)]
     pub(crate) why: Silence,
-    /// In their order, each once, and at most [`ACCUSERS_MAX`].
+    /// The accusers: sorted, distinct, and at most [`ACCUSERS_MAX`].
     #[n(1)]
     pub(crate) by: Vec<Short>,
 }
 
-/// So many accusers are named. More of them change nothing.
+/// Maximum number of accusers listed. More would have no effect.
 pub(crate) const ACCUSERS_MAX: usize = 3;
 
 impl Accusation {
-    /// Takes over what another one says. Returns whether that is news.
+    /// Merges another accusation. Returns whether anything changed.
     pub(crate) fn merge(&mut self, other: &Accusation) -> bool {
         let before = (self.why, self.by.len());
         self.why = self.why.max(other.why);
@@ -125,14 +126,14 @@ impl Accusation {
     }
 }
 
-/// What one member tells another about a third, or about itself.
+/// A statement about a member's state, made by that member or by another.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Claim {
     #[cbor(n(0), with = "crate::fields::shared")]
     pub(crate) record: Arc<Record>,
     #[n(1)]
     pub(crate) state: State,
-    /// Those that are suspect or dead have one.
+    /// Set for suspect and dead members.
     #[n(2)]
     pub(crate) accusation: Option<Accusation>,
 }

@@ -1,8 +1,8 @@
-//! How long answers of a member take. Source: RFC 6298.
+//! Estimates the round-trip time to a member. Source: RFC 6298.
 
 use std::time::Duration;
 
-/// A smoothed round trip and its deviation, in microseconds; zero if there was no answer yet.
+/// A smoothed round-trip time and its deviation, in microseconds; zero before the first sample.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct RoundTrip {
     smoothed: u32,
@@ -20,18 +20,18 @@ impl RoundTrip {
         self.smoothed = ((self.smoothed * 7 + sample) / 8).max(1);
     }
 
-    /// `None` if there was no answer yet.
+    /// The smoothed round-trip time; `None` before the first sample.
     pub(crate) fn estimate(self) -> Option<Duration> {
         (self.smoothed > 0).then(|| Duration::from_micros(u64::from(self.smoothed)))
     }
 
-    /// How long to wait for the next answer.
+    /// The timeout for the next ack.
     pub(crate) fn patience(self) -> Duration {
         Duration::from_micros(u64::from(self.smoothed) + 4 * u64::from(self.deviation))
     }
 }
 
-/// A minute. Longer ones say nothing about the line, and must not overflow.
+/// Samples are capped at a minute. Longer ones say nothing about the link, and could overflow.
 const MAX_US: u32 = 60_000_000;
 
 #[cfg(test)]

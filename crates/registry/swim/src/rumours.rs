@@ -1,6 +1,6 @@
-//! Which rumours of which host were heard, so that each is delivered once.
+//! Tracks which rumours of each host have been received, so that each is delivered at most once.
 //!
-//! Source for the window: RFC 4303, section 3.4.3 (replays in IPsec).
+//! Source for the window: RFC 4303, section 3.4.3 (IPsec anti-replay).
 
 use crate::id::Id;
 use crate::wire::Rumour;
@@ -11,17 +11,17 @@ pub(crate) struct Heard {
     origins: BTreeMap<Id, Window>,
 }
 
-/// Those of one generation of a member.
+/// The rumours received from one generation of a member.
 #[derive(Clone, Copy, Debug)]
 struct Window {
     generation: u64,
     highest: u32,
-    /// Bit `n` stands for the rumour `n` before the highest.
+    /// Bit `n` is set if rumour number `highest - n` was received.
     seen: u128,
 }
 
 impl Heard {
-    /// Whether the rumour is new, which it is once.
+    /// Records a rumour, and returns whether this is its first arrival.
     pub(crate) fn is_new(&mut self, rumour: &Rumour) -> bool {
         let (generation, number) = (rumour.generation, rumour.number);
         let first = Window { generation, highest: number, seen: 0 };
@@ -43,7 +43,7 @@ impl Heard {
         is_new
     }
 
-    /// Forgets those of members that are forgotten.
+    /// Drops the windows of members that are no longer known.
     pub(crate) fn retain(&mut self, is_known: impl Fn(Id) -> bool) {
         self.origins.retain(|id, _| is_known(*id));
     }

@@ -1,27 +1,29 @@
-//! How long a suspicion lasts before its subject is taken for dead.
+//! The suspicion timeout: how long a member is suspect before it is declared dead.
 //!
-//! Source: Dadgar, Phillips, Currey, "Lifeguard", 2017, section III.B. Deviation: the time depends
-//! on what a connection has found, and only who has looked itself takes the shorter one.
+//! Source: Dadgar, Phillips, Currey, "Lifeguard", 2017, section III.B.
+//! Deviation: the timeout depends on how the connection attempt failed, and only members that
+//! probed the suspect themselves shorten it.
 
 use crate::config::Patience;
 use crate::record::Accusation;
 use base::Time;
 
-/// Why a member is suspect, or was until it died.
+/// Why a member is suspect, or was until it was declared dead.
 #[derive(Clone, Debug)]
 pub(crate) struct Suspicion {
     pub(crate) began: Time,
     pub(crate) accusation: Accusation,
-    /// Whether this member has looked itself, and found nobody. The others wait for what those say
-    /// that have: news of an answer could still be on their way.
+    /// Whether this member's own probe of the suspect failed. Other members use the longest timeout
+    /// and wait for the witnesses, because a refutation may still be in flight.
     pub(crate) is_witness: bool,
-    /// Whether this member heard nobody at all when it began. Then it tells no one, and believes
-    /// anybody who says that the other lives.
+    /// Whether this member was receiving nothing at all when the suspicion began. It then does not
+    /// gossip the suspicion, and accepts any claim that the suspect is alive.
     pub(crate) is_private: bool,
 }
 
 impl Suspicion {
-    /// When it ends. `needed` are the confirmations, beside the first accuser, that make it shortest.
+    /// When the suspicion expires. `needed` confirmations, in addition to the first accuser, give
+    /// the minimum timeout.
     pub(crate) fn until(&self, patience: &Patience, needed: usize) -> Time {
         let (shortest, longest) = patience.of(self.accusation.why);
         if !self.is_witness {

@@ -1,9 +1,9 @@
-//! One member: its state, and what it does with each input.
+//! One member: its state, and the dispatch of its inputs.
 //!
-//! The other modules have a part of [`Swim`] each: [`watching`](crate::watching) asks whether others
-//! are alive, [`judging`](crate::judging) decides what to believe, [`talking`](crate::talking) sends
-//! and hears datagrams, [`comparing`](crate::comparing) finds what got lost, and
-//! [`joining`](crate::joining) has the beginning and the end.
+//! The other modules each implement a part of [`Swim`]: [`watching`](crate::watching) probes peers,
+//! [`judging`](crate::judging) applies claims, [`talking`](crate::talking) sends and receives
+//! datagrams, [`comparing`](crate::comparing) runs anti-entropy, and [`joining`](crate::joining)
+//! handles joining and leaving.
 
 use crate::agenda::Agenda;
 use crate::comparing::{Comparing, host_answer};
@@ -31,27 +31,27 @@ use std::time::Duration;
 pub struct Swim {
     pub(crate) config: Config,
     pub(crate) rng: Rng,
-    /// Stands for the cluster's label in all messages.
+    /// A hash of the cluster's name, included in all messages.
     pub(crate) cluster: u32,
     pub(crate) me: Id,
     pub(crate) stage: Stage,
     pub(crate) members: Members,
     pub(crate) agenda: Agenda<Timer>,
-    /// Those that are suspect, and those that were until they died.
+    /// Suspicions of suspect members, and of dead members that were suspect.
     pub(crate) suspicions: BTreeMap<Id, Suspicion>,
     pub(crate) queue: Queue,
     pub(crate) probes: BTreeMap<u16, Probe>,
     pub(crate) errands: BTreeMap<u16, Errand>,
-    /// Those that accept connections and do not answer, since when.
+    /// Members that accept connections but do not respond, and since when.
     pub(crate) stalled: BTreeMap<Id, Time>,
-    /// The number of the last ping.
+    /// The sequence number of the last ping.
     pub(crate) number: u16,
-    /// Whether it has pinged one of all last time, beside its neighbours.
+    /// Whether the last period included a round-robin probe in addition to the neighbours.
     pub(crate) asks_any: bool,
-    /// When it has heard those of whom it expects pings.
+    /// When a datagram last arrived from each predecessor that should ping this member.
     pub(crate) expected: BTreeMap<Id, Time>,
     pub(crate) health: Health,
-    /// When it heard any other member for the last time.
+    /// When a message last arrived from any member.
     pub(crate) last_heard: Time,
     pub(crate) comparing: Comparing,
     pub(crate) calls: BTreeMap<CallId, Purpose>,
@@ -59,14 +59,14 @@ pub struct Swim {
     pub(crate) seeds: Seeds,
     pub(crate) rumours: Heard,
     pub(crate) last_rumour: u32,
-    /// What the host said last about what it knows.
+    /// The latest hash of the host's state.
     pub(crate) knows: Option<u64>,
-    /// Those with whose names somebody else has come, and where.
+    /// Names that a second member has claimed, with that member's address.
     pub(crate) conflicts: BTreeMap<Id, SocketAddr>,
     pub(crate) counters: Counters,
 }
 
-/// Whether the member takes part.
+/// The member's lifecycle stage.
 #[derive(Clone, Debug)]
 pub(crate) enum Stage {
     Here,
@@ -74,85 +74,87 @@ pub(crate) enum Stage {
     Gone,
 }
 
-/// What can be due.
+/// The kinds of timer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Timer {
-    /// The next pings.
+    /// The next protocol period starts.
     Watch,
-    /// A ping of a neighbour.
+    /// A predecessor's ping is due.
     Expect,
-    /// A ping has no answer yet.
+    /// A ping has timed out.
     Probe(u16),
-    /// One that was sent for somebody else has none.
+    /// A ping sent on behalf of another member has timed out.
     Errand(u16),
-    /// A suspicion ends.
+    /// A suspicion expires.
     Suspicion(Id),
-    /// A suspected member is asked again.
+    /// A suspected member is pinged again.
     Insist(Id),
-    /// There are news.
+    /// New updates are sent.
     Flush,
-    /// Not all know them yet.
+    /// Queued updates are retransmitted.
     Gossip,
-    /// Somebody seems to know something else.
+    /// A peer whose digest differed is checked again.
     Compare,
-    /// Seeds are asked again.
+    /// Seeds are retried.
     Seeds,
-    /// A dead member is tried.
+    /// A dead member is pinged.
     Revival,
-    /// A dead one is forgotten.
+    /// Dead and departed members expire.
     Memory,
-    /// The others may not know yet that this member leaves.
+    /// This member's leave is announced again.
     Farewell,
 }
 
-/// What a question over a connection is for.
+/// The purpose of a request over a connection.
 #[derive(Clone, Debug)]
 pub(crate) enum Purpose {
-    /// To find out why a ping has no answer.
+    /// Finding out why a ping got no ack.
     Probe(u16),
-    /// To learn what the other knows, who was asked there, in so many parts.
+    /// Anti-entropy, with the peer's address and the number of parts.
     Compare(SocketAddr, usize),
-    /// To tell it something.
+    /// Pushing newer claims to the peer.
     Tell,
-    /// The host's own question.
+    /// A request of the host.
     Host(CallId),
 }
 
-/// What was thrown away.
+/// Counts of dropped messages and local stalls.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counters {
-    /// Messages of other clusters.
+    /// Messages from other clusters.
     pub strangers: u64,
-    /// Messages that could not be read.
+    /// Messages that were malformed.
     pub damaged: u64,
     /// How often this member's own timers were late.
     pub stalls: u64,
 }
 
-/// What is known of a member.
+/// This member's view of a member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Seen {
-    /// What it says of itself.
+    /// Its record.
     pub record: Arc<Record>,
-    /// How it is.
+    /// Its state.
     pub state: State,
-    /// Since when, by the clock of this member.
+    /// When it entered that state, by the local clock.
     pub since: Time,
-    /// If it is suspect or dead: in which way it was silent, and for whom.
+    /// If it is suspect or dead: how its probes failed, and which members reported that.
     pub silence: Option<(Silence, Vec<Name>)>,
-    /// Whether that is only what this member found while it heard nobody. It has told no one.
+    /// Whether this member reached that conclusion while it was isolated, and so has not gossiped
+    /// it.
     pub is_private: bool,
-    /// How long its answers take, if there were any.
+    /// Its round-trip time, if it has been measured.
     pub round_trip: Option<Duration>,
 }
 
 impl Swim {
-    /// A member that knows nobody yet. `generation` must be greater than at its last start: wall time
-    /// in milliseconds, or one more than what was stored.
+    /// Creates a member that knows no peers yet. The record's `generation` must be higher than at
+    /// the last start: use the wall time in milliseconds, or a stored value plus one.
     ///
     /// # Panics
     ///
-    /// If the name is empty or longer than [`NAME_MAX`], or the description than [`META_MAX`].
+    /// If the name is empty or longer than [`NAME_MAX`], or the metadata is longer than
+    /// [`META_MAX`].
     #[must_use]
     pub fn new(config: Config, me: Record, mut rng: Rng, now: Time) -> Swim {
         assert!((1..=NAME_MAX).contains(&me.name.len()), "a name has 1 to {NAME_MAX} bytes");
@@ -193,18 +195,18 @@ impl Swim {
         swim
     }
 
-    /// What this member says of itself. The host may store its generation.
+    /// This member's own record. The host may persist its generation.
     #[must_use]
     pub fn me(&self) -> &Record {
         &self.members.get(self.me).expect("it is never removed").record
     }
 
-    /// All members that are known: this one too, those that are dead, and those that have left.
+    /// All known members, including this one and those that are dead or have left.
     pub fn members(&self) -> impl Iterator<Item = Seen> {
         self.members.all().map(|(id, member)| self.seen(id, member))
     }
 
-    /// One of them.
+    /// Looks up a member by name.
     #[must_use]
     pub fn member(&self, name: &str) -> Option<Seen> {
         let id = Id::of(name);
@@ -227,25 +229,25 @@ impl Swim {
         }
     }
 
-    /// The number of living members, with this one.
+    /// The number of live members, including this one.
     #[must_use]
     pub fn living(&self) -> usize {
         self.members.others() + 1
     }
 
-    /// A hash of who is there and who is dead. Two members with the same one agree.
+    /// A hash of the live and dead members. Two members with equal digests agree on the membership.
     #[must_use]
     pub fn digest(&self) -> u32 {
         self.members.digest()
     }
 
-    /// How badly this member itself does, from 0 to 8.
+    /// The local health score, from 0 (healthy) to 8.
     #[must_use]
     pub fn local_health(&self) -> u8 {
         self.health.score()
     }
 
-    /// What was thrown away since the start.
+    /// The counters since the start.
     #[must_use]
     pub fn counters(&self) -> Counters {
         self.counters
@@ -257,8 +259,8 @@ impl Swim {
         self.members.put(self.me, member, &mut self.rng);
     }
 
-    /// A member that has stalled cannot tell whether others were silent. So it drops the pings that
-    /// were open, and looks again at whom it suspects.
+    /// Detects a local stall. A stalled member cannot know whether its peers responded, so it drops
+    /// its open probes and restarts its suspicion timers.
     fn notice_lateness(&mut self, now: Time) {
         let late = self.agenda.deadline().map_or(Duration::ZERO, |due| now.since(due));
         if late <= self.config.lateness {

@@ -1,4 +1,4 @@
-//! Datagrams: how they are made, and what is done with those that come.
+//! Sends and receives datagrams, and gossips updates.
 
 use crate::contract::Output;
 use crate::id::{Id, Name, Short};
@@ -10,7 +10,7 @@ use base::Time;
 use bytes::Bytes;
 use std::net::SocketAddr;
 
-/// To whom a datagram goes.
+/// The destination of a datagram.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Receiver {
     pub(crate) short: Short,
@@ -23,8 +23,8 @@ impl Swim {
         Some(Receiver { short: id.short(), address: member.record.address })
     }
 
-    /// Sends a datagram, with as much news as fit. A member hears first what is said of itself, so
-    /// that it can correct it: Lifeguard's buddy system.
+    /// Sends a datagram, with as many piggybacked updates as fit. A claim against the recipient
+    /// goes first, so that it can refute it (Lifeguard's buddy system).
     pub(crate) fn send(
         &mut self,
         to: Receiver,
@@ -36,7 +36,7 @@ impl Swim {
         self.send_claim(to, (kind, number, relay), self.reproach(to), out);
     }
 
-    /// The same, with something that this receiver must hear.
+    /// Like `send`, with a specific claim that the recipient must get.
     pub(crate) fn send_claim(
         &mut self,
         to: Receiver,
@@ -63,7 +63,7 @@ impl Swim {
         out.push(Output::Datagram { to: to.address, bytes: bytes.into() });
     }
 
-    /// What the receiver should know that others say of it.
+    /// The claim to send to the recipient if it is not considered alive.
     fn reproach(&self, to: Receiver) -> Option<Claim> {
         let id = self.members.named(to.short, Some(to.address))?;
         let is_alive = self.members.get(id)?.state == crate::State::Alive;
@@ -88,7 +88,7 @@ impl Swim {
             self.counters.strangers += 1;
             return;
         }
-        // Somebody else was meant who had this address before, or this member's own datagram is back.
+        // The datagram is for a previous user of this address, or is this member's own.
         if header.to != self.me.short() || header.from == self.me.short() {
             return;
         }
@@ -118,13 +118,14 @@ impl Swim {
         }
     }
 
-    /// The name that these four bytes stand for.
+    /// Resolves a short ID to a name.
     pub(crate) fn name_of(&self, short: Short) -> Option<Name> {
         let id = self.members.named(short, None)?;
         self.members.get(id).map(|member| member.record.name.clone())
     }
 
-    /// Passes something on: at once to a few, and then with each datagram for a while.
+    /// Gossips an update: immediately to a few members, and then piggybacked on datagrams for a
+    /// while.
     pub(crate) fn tell(&mut self, now: Time, news: &News) {
         let (subject, version) = match news {
             News::Claim(claim) => (Subject::Member(claim.record.id()), claim.record.version()),
@@ -136,7 +137,7 @@ impl Swim {
         self.agenda.set_by(Timer::Flush, now + self.config.batch);
     }
 
-    /// Sends what is new to a few members.
+    /// Sends new updates to a few members.
     pub(crate) fn flush(&mut self, now: Time, out: &mut Vec<Output>) {
         self.send_news(self.config.fanout, 0, out);
         if self.queue.is_fresh() {
@@ -147,7 +148,7 @@ impl Swim {
         }
     }
 
-    /// Sends news again that not all may know yet.
+    /// Retransmits the queued updates.
     pub(crate) fn gossip(&mut self, now: Time, out: &mut Vec<Output>) {
         self.send_news(self.config.fanout.div_ceil(2), 1, out);
         if !self.queue.is_empty() {
@@ -155,8 +156,8 @@ impl Swim {
         }
     }
 
-    /// Random members alone would leave out one in thousands by chance. So one of the receivers is
-    /// the member that follows on the ring, after so many others: each is somebody's.
+    /// Purely random targets would miss one member in thousands. So one target is always a ring
+    /// successor, skipping `after` members: every member is the successor of another.
     fn send_news(&mut self, count: usize, after: usize, out: &mut Vec<Output>) {
         let next = self.members.successors(after + 1).last();
         let mut receivers = self.members.some(count - 1, next, &mut self.rng);
@@ -191,5 +192,6 @@ impl Swim {
     }
 }
 
-/// Rumours of so many hosts are heard before these hosts are known. More could be made up.
+/// How many unknown origins may have their rumours accepted. The limit bounds memory if origins are
+/// forged.
 pub(crate) const NEWCOMERS_MAX: usize = 256;

@@ -1,38 +1,22 @@
-//! One member among others that the test plays.
+//! Tests of a single member, with the test playing all its peers.
 //!
-//! The numbers in names are those of the scenarios for gossip. Whole clusters are in the tests of
-//! `swarm`.
+//! Whole clusters are tested in `protocol_sim::gossip`.
 //!
-//! | scenario | tests |
+//! | scenario | tested in |
 //! |---|---|
-//! | 1 all see all | swarm `s01` |
-//! | 2 a seed is dead at the start | swarm `s02` |
-//! | 3 two clusters join | swarm `s03` |
-//! | 4 another cluster's label | `s04`, swarm `s04` |
-//! | 5 two members have one name | `s05`, swarm `s05` |
-//! | 6 a dead member's name at a new address | `s06`, swarm `s06` |
-//! | 7 a crash | swarm `s07` |
-//! | 8 a member leaves while it is suspect | `s08` |
-//! | 9 a farewell is lost | swarm `s09` |
-//! | 10 a quick restart with another description | `s10` |
-//! | 11 a restart after death | `s11` |
-//! | 12 a member hears that it is dead | `s12` |
-//! | 13 old claims after a death | `s13` |
-//! | 14 a suspicion of somebody unknown | `s14` |
-//! | 15 loss | swarm `s15` |
-//! | 16 loss in one direction | `s16`, swarm `s16` |
-//! | 17 only connections work | `s17`, swarm `s17` |
-//! | 18, 19 slow members | swarm `s18`, `s19` |
-//! | 20 a paused observer | `s20`, swarm `s20` |
-//! | 21, 22 confirmations | `suspicion::tests` |
-//! | 23, 24 partitions | swarm `s23`, `s24` |
-//! | 25, 26 flapping and churn | swarm `s25`, `s26` |
-//! | 27 too many news | `queue::tests` |
-//! | 28 the longest description | `s28` |
-//! | 29 a clock jumps | `s29` |
-//! | 30 messages of other versions | `s30` |
-//! | 31 damaged datagrams | `s31`, the fuzz target `gossip_member` |
-//! | 32 all have their turn | `s32` |
+//! | all members find each other; a seed is down at the start; two clusters merge | simulator |
+//! | messages from another cluster; name conflicts; a dead member's name at a new address | `claims`, simulator |
+//! | a crash; a lost leave announcement; packet loss | simulator |
+//! | leaving while suspect; restarts; refuting a death; stale claims | `claims` |
+//! | a suspicion of an unknown member; the largest metadata | `claims` |
+//! | one-way loss; only connections work; a paused observer | `pings`, simulator |
+//! | slow members; partitions; flapping and churn | simulator |
+//! | a clock jump | `pings` |
+//! | confirmations | `suspicion::tests` |
+//! | too many updates | `queue::tests` |
+//! | messages from other versions | `bytes` |
+//! | malformed datagrams | `bytes`, the fuzz target `gossip_member` |
+//! | every member is probed in turn | `table` |
 
 mod bytes;
 mod claims;
@@ -48,7 +32,7 @@ use base::{Machine, Rng, Time};
 use std::net::SocketAddr;
 use std::time::Duration;
 
-/// A member called `me`, and what it has sent.
+/// A member named `me`, and its outputs.
 struct Lab {
     swim: Swim,
     now: Time,
@@ -59,7 +43,7 @@ fn address(last: u8) -> SocketAddr {
     SocketAddr::from(([10, 0, 0, last], 7946))
 }
 
-/// The member of this name says this of itself. All live at the address that its last letter gives.
+/// The record of the member with this name. Its address is derived from the name's last character.
 fn record(name: &str, generation: u64, incarnation: u32) -> Record {
     let address = address(*name.as_bytes().last().unwrap());
     Record { name: name.into(), address, generation, incarnation, meta: Bytes::new() }
@@ -84,7 +68,7 @@ fn header(from: &str, kind: Kind, number: u16) -> Header {
     }
 }
 
-/// What is asked over connections.
+/// The requests that the member sent over connections.
 fn questions(out: &[Output]) -> Vec<Call> {
     let calls = out.iter().filter_map(|output| {
         let Output::Ask(call) = output else { return None };
@@ -94,7 +78,7 @@ fn questions(out: &[Output]) -> Vec<Call> {
 }
 
 impl Lab {
-    /// The member knows these others.
+    /// Creates a member that knows these peers.
     fn new(others: &[&str]) -> Lab {
         Lab::with(Config::lan("test"), others)
     }
@@ -112,19 +96,19 @@ impl Lab {
         self.swim.handle(self.now, input, &mut self.out);
     }
 
-    /// `a` sends a datagram with this.
+    /// Delivers a datagram from `a`'s address.
     fn datagram(&mut self, header: Header, news: &[News]) {
         let mut bytes = wire::encode(&header);
         news.iter().for_each(|news| bytes.extend(wire::encode(news)));
         self.give(Input::Datagram { from: address(b'a'), bytes: bytes.into() });
     }
 
-    /// `a` says this.
+    /// Delivers a claim gossiped by `a`.
     fn hear(&mut self, claim: Claim) {
         self.datagram(header("a", Kind::Gossip, 0), &[News::Claim(claim)]);
     }
 
-    /// Time passes, with punctual timers.
+    /// Advances time, firing all timers on schedule.
     fn pass(&mut self, ms: u64) {
         let until = self.now + Duration::from_millis(ms);
         while let Some(due) = self.swim.deadline().filter(|due| *due <= until) {
@@ -134,8 +118,7 @@ impl Lab {
         self.now = until;
     }
 
-    /// The datagrams of one kind that were sent since the last look, and to whom. All else is
-    /// dropped.
+    /// Drains the outputs, and returns the datagrams of one kind with their destinations.
     fn sent(&mut self, kind: Kind) -> Vec<(SocketAddr, Header, Vec<News>)> {
         let sent = self.out.drain(..).filter_map(|output| {
             let Output::Datagram { to, bytes } = output else { return None };
@@ -145,7 +128,7 @@ impl Lab {
         sent.collect()
     }
 
-    /// What its host was told since the last look.
+    /// Drains the outputs, and returns the events.
     fn events(&mut self) -> Vec<Event> {
         let events = self.out.drain(..).filter_map(|output| {
             let Output::Event(event) = output else { return None };

@@ -1,7 +1,8 @@
-//! Pings: who is asked when, and what is tried before anybody is suspected.
+//! The failure detector: which members are probed when, and what is tried before one is suspected.
 //!
-//! A ping without an answer is repeated four times, then also through others, and by a question over
-//! a connection. Only if all of that stays without an answer, the member is accused.
+//! An unacknowledged ping is retransmitted four times. From the third attempt on, the member also
+//! tries indirect pings (ping-req) and a request over a connection. The target is suspected only if
+//! all of these fail.
 
 use crate::contract::{Call, CallId, Output, Silence};
 use crate::id::{Id, mix};
@@ -13,37 +14,37 @@ use base::Time;
 use bytes::Bytes;
 use std::time::Duration;
 
-/// A ping that is not answered yet.
+/// A ping that has not been acknowledged yet.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Probe {
     pub(crate) subject: Id,
     began: Time,
     /// The time between two attempts.
     pause: Duration,
-    /// How often it was sent. After the last attempt it is one more.
+    /// How often the ping was sent. Incremented once more after the last attempt.
     attempts: u8,
-    /// How many others were asked to try, and did not say that they hear this member.
+    /// How many helpers were sent a ping-req and have not responded with a nack.
     deaf: u8,
-    /// What a connection has found.
+    /// How the connection attempt failed, if it did.
     silence: Option<Silence>,
 }
 
-/// A ping is sent this often. At a loss of 5 % all of them fail once in 100,000 times, and the ways
-/// through others and over a connection come on top.
+/// How often a ping is sent. At 5 % packet loss, all attempts fail once in 100,000 probes, not
+/// counting the indirect pings and the connection.
 const ATTEMPTS: u8 = 5;
 
-/// From this one on others and a connection are tried too. They cost ten times as much as a ping, so
-/// they are not for a single datagram that was lost.
+/// The attempt at which indirect pings and a connection are also tried. They cost ten times as much
+/// as a ping, so a single lost datagram does not trigger them.
 const ALL_WAYS: u8 = 3;
 
-/// How long answers count that came in time, but lay in the host's buffers: it may hand them over
-/// after the timer.
+/// Grace period for acks that arrived in time but sat in the host's buffers, which it may drain
+/// only after the timer.
 const LAST_CALL: Duration = Duration::from_millis(5);
 
-/// A ping is missing when it is late by this part of the period.
+/// A predecessor's ping counts as missing when it is late by the period divided by this.
 const LATE: u32 = 5;
 
-/// A ping for somebody else.
+/// An indirect ping, sent on behalf of another member.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Errand {
     asker: Receiver,
@@ -51,11 +52,12 @@ pub(crate) struct Errand {
     subject: Id,
 }
 
-/// The most errands at a time. More come only from somebody who means no good.
+/// Maximum number of concurrent indirect pings. Only a malicious peer would cause more.
 const ERRANDS_MAX: usize = 1024;
 
 impl Swim {
-    /// Pings the neighbours that follow on the ring, and every other time the next one of all.
+    /// Pings the successors on the ring and, every second period, the next member in the
+    /// round-robin order.
     pub(crate) fn watch(&mut self, now: Time, out: &mut Vec<Output>) {
         self.agenda.set(Timer::Watch, now + self.config.period);
         if matches!(self.stage, Stage::Leaving(_)) {
@@ -69,8 +71,8 @@ impl Swim {
         subjects.into_iter().for_each(|id| self.probe(now, id, out));
     }
 
-    /// Pings the neighbours before this member if their own pings have not come. So neighbours watch
-    /// each other, for the price of one.
+    /// Probes the predecessors whose pings are overdue. Neighbours thus monitor each other at the
+    /// cost of a single ping.
     pub(crate) fn expect(&mut self, now: Time, out: &mut Vec<Output>) {
         let before: Vec<Id> = self.members.before(self.config.neighbours).collect();
         self.expected.retain(|id, _| before.contains(id));
@@ -86,7 +88,7 @@ impl Swim {
         self.agenda.set(Timer::Expect, next + late);
     }
 
-    /// Asks a member whether it is there, unless that is under way.
+    /// Starts a probe of a member, unless one is in progress.
     pub(crate) fn probe(&mut self, now: Time, id: Id, out: &mut Vec<Output>) {
         if self.probes.values().any(|probe| probe.subject == id) {
             return;
@@ -147,7 +149,7 @@ impl Swim {
         }
     }
 
-    /// Somebody answers a ping, or says that the one who was pinged for this member has.
+    /// Handles an ack, either direct or relayed by a helper.
     pub(crate) fn acknowledged(
         &mut self,
         now: Time,
@@ -183,14 +185,14 @@ impl Swim {
         self.agenda.clear(Timer::Probe(number));
     }
 
-    /// A helper gets no answer either.
+    /// Handles a nack: a helper got no ack either.
     pub(crate) fn refused_help(&mut self, number: u16) {
         if let Some(probe) = self.probes.get_mut(&number) {
             probe.deaf = probe.deaf.saturating_sub(1);
         }
     }
 
-    /// A connection to a silent member has ended.
+    /// Handles the outcome of a connection to an unresponsive member.
     pub(crate) fn probe_answered(
         &mut self,
         now: Time,
@@ -205,7 +207,7 @@ impl Swim {
                 self.stalled.remove(&answer.from);
                 self.end_probe(number);
             }
-            // Somebody else lives there now.
+            // The process has exited, or a different member has this address now.
             Ok(_) | Err(Silence::Refused) => {
                 probe.silence = Some(Silence::Refused);
                 self.probe_failed(now, number, out);
@@ -224,7 +226,7 @@ impl Swim {
         }
         let is_deaf = self.last_heard < probe.began && !is_refused;
         let why = probe.silence.unwrap_or(Silence::Unreachable);
-        // If others suspect it already, they must hear that it only stalls.
+        // If it is already suspected, the accusers must learn right away that it is only stalled.
         let is_alive = self.members.get(probe.subject).is_some_and(|m| m.state == State::Alive);
         if why == Silence::Stalled && is_alive {
             let since = *self.stalled.entry(probe.subject).or_insert(probe.began);
@@ -235,7 +237,7 @@ impl Swim {
         self.accuse(now, probe.subject, why, is_deaf, out);
     }
 
-    /// Pings a member for another one.
+    /// Handles a ping-req: pings a member on behalf of another.
     pub(crate) fn run_errand(
         &mut self,
         now: Time,
@@ -254,7 +256,7 @@ impl Swim {
         }
         let number = self.next_number();
         self.errands.insert(number, Errand { asker, number: header.number, subject });
-        // The answer must be back in time: Lifeguard leaves it the last fifth.
+        // The nack must arrive in time: Lifeguard reserves the last fifth of the timeout for it.
         let within = Duration::from_millis(u64::from(relay.within_ms)) * 4 / 5;
         self.agenda.set(Timer::Errand(number), now + within);
         self.send(to, Kind::Ping, number, None, out);
@@ -266,8 +268,9 @@ impl Swim {
         }
     }
 
-    /// Whether this member should look after one that others suspect: as many before it on the ring
-    /// as must confirm that, one for the accuser, and a few more, in case that these are dead too.
+    /// Whether this member should probe a member that others suspect. The checkers are the
+    /// suspect's predecessors on the ring (one per required confirmation, plus one for the
+    /// accuser), and a few members chosen by hash, in case the predecessors are dead too.
     pub(crate) fn is_checker(&self, subject: Id) -> bool {
         if self.members.successors(self.config.confirmations + 1).any(|id| id == subject) {
             return true;
@@ -278,7 +281,7 @@ impl Swim {
         place < self.config.checkers as u128
     }
 
-    /// Asks a suspected member again and again: its answer brings the correction.
+    /// Keeps pinging a suspected member, whose ack would carry its refutation.
     pub(crate) fn insist(&mut self, now: Time, id: Id, out: &mut Vec<Output>) {
         let is_suspect = self.members.get(id).is_some_and(|member| member.state == State::Suspect);
         if let Some(to) = self.receiver(id).filter(|_| is_suspect) {
@@ -290,7 +293,7 @@ impl Swim {
         }
     }
 
-    /// Asks something over a connection.
+    /// Sends a request over a connection.
     pub(crate) fn ask(
         &mut self,
         to: Receiver,

@@ -1,8 +1,8 @@
-//! Bytes of datagrams and of questions over connections.
+//! The wire format of datagrams and of requests over connections.
 //!
-//! All of it is CBOR with numbered fields. A datagram is a [`Header`] with any number of [`News`]
-//! behind it. What a member does not know, it skips: fields, news, and kinds of messages. Whatever
-//! the bytes are, decoding neither panics nor takes memory that only a length asks for.
+//! Everything is CBOR with numbered fields. A datagram is a [`Header`] followed by any number of
+//! [`News`] items. A member skips unknown fields, updates and message kinds. For any input,
+//! decoding neither panics nor allocates memory based on a length field alone.
 
 use crate::fields::{octets, optional};
 use crate::id::{Id, Short};
@@ -10,40 +10,40 @@ use crate::record::Claim;
 use bytes::Bytes;
 use minicbor::{Decode, Encode};
 
-/// The largest datagram that travels in one piece nearly everywhere, in bytes.
+/// The largest datagram that avoids fragmentation on nearly all networks, in bytes.
 pub const DATAGRAM_MAX: usize = 1400;
-/// What a host may need to encrypt a datagram, in bytes.
+/// Bytes reserved for the host's encryption overhead.
 pub const SEAL_MAX: usize = 60;
-/// What is left for a member.
+/// Bytes of a datagram that are available to the protocol.
 pub(crate) const BUDGET: usize = DATAGRAM_MAX - SEAL_MAX;
-/// The longest message that a host can spread, in bytes: it must fit into a datagram.
+/// The longest rumour that a host can gossip, in bytes. It must fit in a datagram.
 pub const RUMOUR_MAX: usize = 1200;
 
-/// What stands first in a datagram.
+/// The header of a datagram.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Header {
-    /// A hash of the cluster's label. Members of other clusters are strangers.
+    /// A hash of the cluster's name. Datagrams from other clusters are dropped.
     #[n(0)]
     pub(crate) cluster: u32,
-    /// Of [`Kind`], as a number: others may exist.
+    /// The [`Kind`], as a number, because later versions may add kinds.
     #[n(1)]
     pub(crate) kind: u8,
-    /// Comes back with the answer.
+    /// The sequence number, echoed in the response.
     #[n(2)]
     pub(crate) number: u16,
-    /// Who sends it.
+    /// The sender.
     #[n(3)]
     pub(crate) from: Short,
-    /// For whom it is. An address may have passed to another member.
+    /// The intended recipient. Its address may since have passed to another member.
     #[n(4)]
     pub(crate) to: Short,
-    /// A hash of who is there, as the sender knows it.
+    /// The digest of the sender's member table.
     #[n(5)]
     pub(crate) digest: u32,
-    /// A hash of what the sender's host knows.
+    /// The hash of the state of the sender's host.
     #[n(6)]
     pub(crate) knows: Option<u64>,
-    /// Only in a [`Kind::Relay`].
+    /// Set in a [`Kind::Relay`], and in the ack that a helper relays back.
     #[n(7)]
     pub(crate) relay: Option<Relay>,
 }
@@ -51,10 +51,10 @@ pub(crate) struct Header {
 /// Asks the receiver to ping a third member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Relay {
-    /// Whom.
+    /// The member to ping.
     #[n(0)]
     pub(crate) subject: Short,
-    /// Until when the asker wants an answer, in milliseconds from now.
+    /// How long the requester waits for a response, in milliseconds.
     #[n(1)]
     pub(crate) within_ms: u16,
 }
@@ -62,15 +62,16 @@ pub(crate) struct Relay {
 /// Kinds of datagrams.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
-    /// From anybody: are you there?
+    /// A liveness probe.
     Ping,
-    /// From who was pinged, or from who has pinged it for another: it is there.
+    /// The response to a ping, from the target or relayed by a helper.
     Ack,
-    /// SWIM's ping-req, after a ping without an answer.
+    /// SWIM's ping-req, sent after an unacknowledged ping.
     Relay,
-    /// From who was asked to ping another: no answer yet, but you hear me.
+    /// A helper's response to a ping-req: the target has not responded, but the requester is
+    /// reachable.
     Nack,
-    /// Only news.
+    /// Carries only updates.
     Gossip,
 }
 
@@ -82,42 +83,42 @@ impl Kind {
     }
 }
 
-/// Something that is passed on until all know it.
+/// An update that is gossiped to all members.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) enum News {
-    /// How a member is.
+    /// A member's state.
     #[n(0)]
     Claim(#[n(0)] Claim),
-    /// What a host has to say.
+    /// A message from a host.
     #[n(1)]
     Rumour(#[n(0)] Rumour),
 }
 
-/// A host's own message to all others.
+/// A host's message to all other hosts.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Rumour {
-    /// Whose it is.
+    /// The member that originated it.
     #[n(0)]
     pub(crate) origin: Id,
     /// The generation of the member that spread it.
     #[n(1)]
     pub(crate) generation: u64,
-    /// Counts the rumours of that generation.
+    /// The sequence number within that generation.
     #[n(2)]
     pub(crate) number: u32,
-    /// A later rumour about the same takes its place.
+    /// A later rumour with the same subject replaces this one.
     #[n(3)]
     pub(crate) subject: u64,
     #[cbor(n(4), with = "octets")]
     pub(crate) bytes: Bytes,
 }
 
-/// What is asked over a connection.
+/// A request over a connection.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Question {
     #[n(0)]
     pub(crate) cluster: u32,
-    /// For whom it is; 0 if the asker only knows an address.
+    /// The intended recipient; 0 if the requester knows only an address.
     #[n(1)]
     pub(crate) to: Short,
     #[n(2)]
@@ -126,45 +127,45 @@ pub(crate) struct Question {
 
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) enum Asked {
-    /// A ping has found no answer. Are you there?
+    /// A liveness probe, after a ping got no ack.
     #[n(0)]
     Alive,
-    /// Here I am, and these are the hashes of all that I know, by equal parts of the ring. What do
-    /// you know in those where we differ?
+    /// Starts anti-entropy. Carries the sender's own claim and a hash for each equal part of the
+    /// ring, and requests the claims in the parts that differ.
     #[n(1)]
     Compare(#[n(0)] Claim, #[n(1)] Vec<u32>),
-    /// This I know better.
+    /// Claims that are newer than the recipient's.
     #[n(2)]
     Tell(#[n(0)] Vec<Claim>),
-    /// A question of the host.
+    /// A request of the host.
     #[n(3)]
     Host(#[cbor(n(0), with = "octets")] Bytes),
 }
 
-/// The answer to [`Asked::Alive`], [`Asked::Compare`] and [`Asked::Tell`].
+/// The response to a request over a connection.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Answer {
-    /// Who answers.
+    /// The responding member.
     #[n(0)]
     pub(crate) from: Id,
-    /// The parts in which the two differ, by their places in the question.
+    /// The indexes of the parts that differ.
     #[n(1)]
     pub(crate) parts: Vec<u32>,
-    /// All that the answering member knows there.
+    /// The responding member's claims in those parts.
     #[n(2)]
     pub(crate) claims: Vec<Claim>,
-    /// What the host answers, if it was asked.
+    /// The host's response, if the request was for the host.
     #[cbor(n(3), with = "optional", has_nil)]
     pub(crate) host: Option<Bytes>,
 }
 
-/// Encodes something of ours.
+/// Encodes a message.
 pub(crate) fn encode<T: Encode<()>>(value: &T) -> Vec<u8> {
     minicbor::to_vec(value).expect("memory takes all bytes")
 }
 
-/// Takes a datagram apart. `None` if it has no header; news that are damaged or of unknown kinds are
-/// left out.
+/// Decodes a datagram. Returns `None` if it has no valid header; malformed and unknown updates are
+/// skipped.
 pub(crate) fn datagram(bytes: &[u8]) -> Option<(Header, Vec<News>)> {
     let mut decoder = minicbor::Decoder::new(bytes);
     let header = decoder.decode().ok()?;

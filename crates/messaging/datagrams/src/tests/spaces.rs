@@ -1,4 +1,4 @@
-//! Members in a network that fails, or takes short packets only: a network namespace of their own.
+//! Tests with a failing network or a small MTU, each in its own network namespace.
 
 use super::{group, hear, is, options};
 use crate::Event;
@@ -9,7 +9,7 @@ use std::os::fd::AsFd;
 use std::process::Command;
 use std::thread;
 
-/// A namespace with nothing but loopback. It goes away in the end.
+/// A network namespace with only a loopback interface. It is deleted on drop.
 struct Space(String);
 
 impl Drop for Space {

@@ -1,4 +1,5 @@
-//! Random hosts: definitions come, change and go, runs end late or never, and all invariants hold.
+//! Randomized test: checks are defined, changed and removed, and runs end late or never. All
+//! invariants must hold.
 
 use super::{Lab, finding, tcp, ttl};
 use crate::{Definition, Input, Output, RunId};
@@ -7,14 +8,14 @@ use registry::model::Status;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// What the test knows of a check, by its own count.
+/// The model's independent state for a check.
 #[derive(Default)]
 struct Known {
     definition: Option<Definition>,
     run: Option<RunId>,
-    /// Since its last start, or since it was defined.
+    /// When its last run ended, or when it was defined.
     since: Time,
-    /// The last findings of its runs since it was defined, the latest last.
+    /// The results of its runs since it was defined, oldest first.
     history: Vec<Status>,
     status: Status,
 }
@@ -81,7 +82,7 @@ impl Model {
         }
     }
 
-    /// One of the runs ends.
+    /// Ends a random run.
     fn end(&mut self) {
         let running = self.known.iter().filter_map(|(id, k)| k.run.map(|run| (id.clone(), run)));
         let running: Vec<(String, RunId)> = running.collect();
@@ -100,7 +101,7 @@ impl Model {
         self.perform(out);
     }
 
-    /// A run ends that nobody waits for any more.
+    /// Reports the end of a run that has already ended or was cancelled.
     fn end_old(&mut self) {
         if !self.old.is_empty() {
             let run = *self.rng.pick(&self.old);
@@ -125,7 +126,7 @@ impl Model {
         self.old.push(run);
     }
 
-    /// The status by the rules, from the whole history rather than from counters.
+    /// Computes the expected status from the whole history rather than from counters.
     fn judge(&mut self, id: &str, found: Status) {
         let known = self.known.get_mut(id).expect("it is there");
         let check = known.definition.as_ref().expect("it is defined");
@@ -134,7 +135,7 @@ impl Model {
         let row = known.history.iter().rev();
         let failures = row.clone().take_while(fails).count() as u32;
         let successes = row.take_while(|status| !fails(status)).count() as u32;
-        // The run that decided alone counts as many.
+        // A streak that includes the first run meets any threshold.
         let all = known.history.len() as u32;
         let failures = if failures == all { u32::MAX } else { failures };
         let successes = if successes == all { u32::MAX } else { successes };
@@ -182,7 +183,7 @@ impl Model {
         }
     }
 
-    /// From now on all runs end at once. Then each check must run once in each interval.
+    /// From now on all runs end immediately. Each check must then run once per interval.
     fn calm(&mut self) {
         let end = self.lab.now + Duration::from_secs(60);
         while self.lab.now < end {

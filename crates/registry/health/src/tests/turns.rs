@@ -1,4 +1,4 @@
-//! When checks run, and when they don't.
+//! Tests of the scheduling of runs.
 
 use super::{Lab, accept, finding, found, run_of, tcp, ttl};
 use crate::{Definition, Input, Kind, Output, RunId};
@@ -46,7 +46,7 @@ fn those_that_wait_the_longest_run_first() {
         let names = lab.wait(Duration::from_secs(11)).iter().filter_map(name_of).collect();
         (lab, run, names)
     };
-    // With places for all, they run when they are due.
+    // With enough slots, checks run when they are due.
     let (_, _, due): (Lab, RunId, Vec<String>) = prepare(10);
     assert!(due.len() >= 9 && !due[..9].is_sorted(), "{due:?}");
 

@@ -1,4 +1,4 @@
-//! Servers that speak gRPC's health protocol, and some that don't.
+//! Tests of gRPC checks, against servers that implement the health protocol and some that do not.
 
 use super::{check, check_briefly, check_within, secure, serve, tls};
 use bytes::Bytes;
@@ -19,7 +19,7 @@ use tokio_rustls::TlsAcceptor;
 
 type Body = http_body_util::combinators::BoxBody<Bytes, Infallible>;
 
-/// Answers by the name of the service.
+/// Chooses the response by the requested service name.
 async fn answer(request: Request<Incoming>) -> Result<Response<Body>, Infallible> {
     assert_eq!(request.uri().path(), "/grpc.health.v1.Health/Check");
     assert_eq!(request.headers()["content-type"], "application/grpc");

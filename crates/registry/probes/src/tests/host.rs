@@ -1,4 +1,4 @@
-//! A host that joins [`Checks`] with their runs, as an agent does.
+//! A test host that executes the runs that [`Checks`] schedules, as an agent does.
 
 use super::{http, serve};
 use crate::{Trust, run};
@@ -43,7 +43,7 @@ impl Host {
         }
     }
 
-    /// Waits for a fact, and takes it.
+    /// Waits for the next input and passes it to the scheduler.
     async fn step(&mut self) {
         let deadline = self.checks.deadline().expect("there is a check");
         let rest = deadline.since(self.now());
@@ -84,7 +84,7 @@ async fn checks_run_again_and_again() {
     }
     assert!(host.found.iter().all(|finding| finding.status == Status::Passing));
 
-    // A server that never answers: its run ends as soon as nobody wants the check any more.
+    // The server never responds: the run is cancelled as soon as the check is removed.
     let silent = serve(|stream| async move {
         std::future::pending::<()>().await;
         drop(stream);

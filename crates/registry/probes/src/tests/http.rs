@@ -1,4 +1,4 @@
-//! Answers by HTTP: each status, redirections, and all that a broken server can do.
+//! Tests of HTTP checks: status codes, redirects, and broken servers.
 
 use super::{check, check_briefly, check_within, closed, secure, serve, tls};
 use health::{Finding, Kind, Tls};
@@ -21,7 +21,7 @@ pub(super) fn get(url: impl ToString) -> Kind {
     }
 }
 
-/// The head of a request, and what has come behind it already.
+/// Reads a request's head, plus any part of the body that has already arrived.
 async fn request(stream: &mut (impl AsyncRead + Unpin)) -> String {
     let mut bytes = Vec::new();
     while !bytes.windows(4).any(|end| end == b"\r\n\r\n")
@@ -30,7 +30,7 @@ async fn request(stream: &mut (impl AsyncRead + Unpin)) -> String {
     String::from_utf8(bytes).expect("it is text")
 }
 
-/// A server that answers by what was asked for.
+/// Starts a server that computes each response from the request.
 async fn answers(answer: impl Fn(&str) -> String + Clone + Send + 'static) -> SocketAddr {
     serve(move |mut stream| {
         let answer = answer.clone();
@@ -99,7 +99,7 @@ async fn a_request_is_as_defined() {
     ] {
         assert!(request.contains(line), "{line:?} is not in {request:?}");
     }
-    // The server has repeated all of it.
+    // The server echoed the whole request, secrets included.
     for secret in ["s3cr3t", "passw0rd", "abcdef", "bWU6cGFzc3cwcmQ="] {
         assert!(!finding.output.contains(secret), "{secret} is in {}", finding.output);
     }

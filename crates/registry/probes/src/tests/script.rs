@@ -1,4 +1,4 @@
-//! Scripts that succeed, fail, print without end, or leave others behind.
+//! Tests of scripts that succeed, fail, print endlessly, or leave child processes behind.
 
 use super::{check, check_briefly, check_within};
 use crate::Trust;
@@ -40,7 +40,7 @@ async fn an_endless_output_is_cut_and_ends_in_time() {
     assert!(finding.output.ends_with("xxx\nthe end\n") && finding.output.len() <= OUTPUT_MAX);
 }
 
-/// Whether this process has ended.
+/// Waits briefly for a process to exit, and returns whether it did.
 async fn ends(process: &str) -> bool {
     let stat = Path::new("/proc").join(process.trim()).join("stat");
     for _ in 0..500 {

@@ -1,4 +1,4 @@
-//! Bare connections, TLS and datagrams.
+//! Tests of TCP, TLS and UDP checks.
 
 use super::{check, check_briefly, check_within, closed, secure, serve, tls};
 use health::{Kind, Tls};

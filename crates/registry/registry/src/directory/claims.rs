@@ -1,16 +1,16 @@
-//! Who speaks for a record, if several agents do.
+//! Conflict resolution when several agents have a record with the same key.
 //!
-//! A provider that lost its connection registers again, perhaps with another agent. Until the first
-//! one drops the instance, both claim it. Callers see it once: as an agent says it that is alive,
-//! and among those as the one that wrote last. An agent that takes over a key gives its record a
-//! version above the one that it replaces.
+//! A provider that loses its connection registers again, possibly with another agent. Until the
+//! first agent drops the instance, both claim it. Callers see only one claim: live agents take
+//! precedence, and among those the last writer wins. An agent that takes over a key gives its
+//! record a higher version than the record it replaces.
 
 use crate::model::{Key, Value};
 use crate::owner::Packed;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// An agent's record.
+/// One agent's record for a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Claim {
     pub(super) owner: Arc<str>,
@@ -19,20 +19,20 @@ pub(super) struct Claim {
 }
 
 impl Claim {
-    /// What it says. `None` if only newer agents know these words.
+    /// Decodes the value. Returns `None` if it has a format that only newer agents know.
     pub(super) fn decode(&self) -> Option<Value> {
         minicbor::decode(&self.value).ok()
     }
 }
 
-/// All claims to those keys that have more than one.
+/// All claims to keys that have more than one.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Rivals {
     claims: BTreeMap<Key, Vec<Claim>>,
 }
 
 impl Rivals {
-    /// Adds a claim beside the `current` one, and returns the one that counts.
+    /// Adds a claim alongside the `current` one, and returns the winning claim.
     pub(super) fn add(
         &mut self,
         key: &Key,
@@ -57,7 +57,7 @@ impl Rivals {
         self.claims.contains_key(key)
     }
 
-    /// Takes an agent's claim away, and returns the best of the others.
+    /// Removes an agent's claim, and returns the winner among the remaining claims.
     pub(super) fn remove(
         &mut self,
         key: &Key,
@@ -73,7 +73,7 @@ impl Rivals {
         best
     }
 
-    /// The claims that count, of all keys that an agent has claimed beside others.
+    /// The winning claim for each contested key that `owner` claims.
     pub(super) fn of(&self, owner: &str, is_alive: impl Fn(&str) -> bool) -> Vec<(Key, Claim)> {
         let claims = self.claims.iter();
         let mine = claims.filter(|(_, rivals)| rivals.iter().any(|rival| &*rival.owner == owner));

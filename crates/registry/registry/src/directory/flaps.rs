@@ -1,11 +1,11 @@
-//! Counts how often an instance has failed lately: each failure counts for less as time passes.
+//! Flap damping: counts an instance's recent failures, with a weight that decays over time.
 //!
 //! Source: Villamizar, Chandra, Govindan, "BGP route flap damping", RFC 2439.
 
 use base::Time;
 use std::time::Duration;
 
-/// Failures, in thousandths, as they weighed at a time.
+/// The decayed failure count at a given time, in thousandths of a failure.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Flaps {
     weight: u32,
@@ -13,15 +13,16 @@ pub(super) struct Flaps {
 }
 
 impl Flaps {
-    /// One more, up to twice the limit: so an instance can make up for any past in two half-lives.
+    /// Records a failure. The count is capped at twice the limit, so damping always ends within two
+    /// half-lives.
     pub(super) fn add(&mut self, now: Time, half_life: Duration, max: u32) {
         let most = max.saturating_mul(2 * FAILURE);
         let weight = self.weight(now, half_life).saturating_add(FAILURE).min(most.max(FAILURE));
         *self = Flaps { weight, at: now };
     }
 
-    /// Whether an instance that works is to be avoided. It begins at the limit, and ends at half of
-    /// it.
+    /// Whether a healthy instance should be withheld. Damping starts at the limit and ends at half
+    /// of it.
     pub(super) fn must_damp(
         &self,
         now: Time,
@@ -30,17 +31,17 @@ impl Flaps {
         is_damped: bool,
     ) -> bool {
         let limit = max.saturating_mul(if is_damped { FAILURE / 2 } else { FAILURE });
-        // Right after a failure nothing has been forgiven; a moment later a little has.
+        // Allow half a failure of slack, because the count starts to decay immediately.
         let weight = self.weight(now, half_life);
         max > 0 && (if is_damped { weight > limit } else { weight + FAILURE / 2 > limit })
     }
 
-    /// Whether nothing is left that matters.
+    /// Whether the count has decayed to a negligible value.
     pub(super) fn are_forgiven(&self, now: Time, half_life: Duration) -> bool {
         self.weight(now, half_life) < FAILURE / 4
     }
 
-    /// Halves with each half-life, and goes down evenly in between.
+    /// The current count. It halves every half-life, and falls linearly in between.
     fn weight(&self, now: Time, half_life: Duration) -> u32 {
         let (passed, half_life) = (now.since(self.at).as_millis(), half_life.as_millis().max(1));
         let halved =
@@ -51,7 +52,7 @@ impl Flaps {
     }
 }
 
-/// What a failure weighs at first.
+/// The initial weight of a failure.
 const FAILURE: u32 = 1000;
 
 #[cfg(test)]

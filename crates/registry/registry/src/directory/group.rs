@@ -1,8 +1,9 @@
-//! The instances of one service, and who of them callers should use.
+//! The instances of one service, and which of them are offered to callers.
 //!
-//! A verdict says how an instance seems to be. The guard doubts it if too many seem to fail at once,
-//! since then it is rather the registry that is cut off. Nothing is removed here: that takes its
-//! owner's word.
+//! A verdict is an instance's apparent health. If too many instances appear to fail at once, the
+//! mass-failure guard overrides their verdicts, because it is more likely that the registry is
+//! partitioned from them. This module never removes an instance on its own; only the owner can
+//! deregister it.
 
 use super::flaps::Flaps;
 use crate::config::Health;
@@ -13,30 +14,31 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Where an instance is registered.
+/// Identifies an instance or a check, by its host and its ID on that host.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Place {
     pub(super) node: Arc<str>,
     pub(super) id: Arc<str>,
 }
 
-/// How an instance seems to be.
+/// The apparent health of an instance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Verdict {
     pub(super) status: Status,
-    /// Who says so.
+    /// The source of the verdict.
     pub(super) by: Source,
 }
 
-/// What a verdict rests on.
+/// The evidence behind a verdict.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Source {
-    /// Its checks, which its provider has chosen.
+    /// The checks that its provider has defined.
     Provider,
-    /// Its host does not answer, or its agent does not know it any more. It may work all the same.
+    /// Its host is unreachable, or the instance has vanished from its agent. It may still be
+    /// working.
     Silence,
-    /// Somebody has taken it away on purpose: its host has left in peace, it is in maintenance, or a
-    /// note disables it.
+    /// It was withdrawn deliberately: its host left gracefully, it is in maintenance, or a note
+    /// disables it.
     Purpose,
 }
 
@@ -52,19 +54,19 @@ pub(super) struct Group {
     members: BTreeMap<Place, Member>,
     /// How many instances have each tag.
     pub(super) tags: BTreeMap<Arc<str>, u32>,
-    /// Those that have failed lately.
+    /// Instances that have failed recently.
     troubles: BTreeMap<Place, Trouble>,
-    /// How many seem to work.
+    /// Number of instances that appear healthy.
     good: usize,
-    /// How many of those that have failed lately count for the guard.
+    /// Number of recently failed instances that count toward the guard.
     lost: usize,
-    /// Since when too many seem to fail.
+    /// When the guard became active, if it is.
     guarded: Option<Time>,
     pub(super) modified: u64,
-    /// When it is to be looked at again.
+    /// When the service must be re-evaluated.
     pub(super) due: Option<Time>,
     view: Option<Arc<ServiceView>>,
-    /// Somebody has asked since the last sweep.
+    /// Whether the service was queried since the last sweep.
     was_asked: bool,
 }
 
@@ -76,7 +78,7 @@ struct Member {
 
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Trouble {
-    /// When it was lost, while that counts for the guard.
+    /// When the instance was lost, as long as that counts toward the guard.
     pub(super) lost: Option<Time>,
     flaps: Flaps,
     pub(super) is_damped: bool,
@@ -95,8 +97,8 @@ impl Group {
         self.troubles.get(place)
     }
 
-    /// Whether callers may still need it: if it is one of too many that were lost, or the last one
-    /// that could still work.
+    /// Whether callers may still need an instance: the guard is active, or it is the last one that
+    /// might work.
     pub(super) fn is_needed(&self, place: &Place) -> bool {
         let is_of_use = |verdict: Verdict| verdict.is_good() || verdict.by == Source::Silence;
         let mut of_use = self.members.iter().filter(|(_, member)| is_of_use(member.verdict));
@@ -104,7 +106,7 @@ impl Group {
             || (of_use.next().is_some_and(|(p, _)| p == place) && of_use.next().is_none())
     }
 
-    /// Takes a verdict. A first one is no change for the worse, whatever it says.
+    /// Applies a verdict. An instance's first verdict never counts as a failure.
     pub(super) fn judge(&mut self, now: Time, place: &Place, verdict: Verdict, health: &Health) {
         self.view = None;
         let Some(member) = self.members.get_mut(place) else {
@@ -136,7 +138,7 @@ impl Group {
         self.guard(now, health);
     }
 
-    /// Its owner has deregistered it.
+    /// Removes a deregistered instance.
     pub(super) fn remove(&mut self, now: Time, place: &Place, health: &Health) {
         self.view = None;
         if let Some(member) = self.members.remove(place) {
@@ -145,14 +147,14 @@ impl Group {
         self.forgive(now, place, health);
     }
 
-    /// What has been held against an instance does not count any more.
+    /// Clears an instance's failure history.
     fn forgive(&mut self, now: Time, place: &Place, health: &Health) {
         let trouble = self.troubles.remove(place);
         self.lost -= usize::from(trouble.is_some_and(|trouble| trouble.lost.is_some()));
         self.guard(now, health);
     }
 
-    /// Lets time pass. Returns whether callers are answered something else now.
+    /// Handles expired timers. Returns whether the query result has changed.
     pub(super) fn pass(&mut self, now: Time, health: &Health) -> bool {
         let before = (self.guarded, self.damped());
         let is_over = self.guarded.is_some_and(|since| since + health.guard_max <= now);
@@ -175,7 +177,8 @@ impl Group {
         has_changed
     }
 
-    /// When time changes something by itself. The damped ones are looked at in steps.
+    /// When the service must next be re-evaluated. Damped instances are polled at regular
+    /// intervals.
     pub(super) fn deadline(&self, now: Time, health: &Health) -> Option<Time> {
         if self.troubles.is_empty() {
             return None;
@@ -190,7 +193,7 @@ impl Group {
         Some(lost.map_or(step, |lost| lost.min(step)))
     }
 
-    /// Gives back the memory of answers for which nobody has asked since the last time.
+    /// Evicts the cached results if the service was not queried since the last sweep.
     pub(super) fn sweep(&mut self) {
         if !std::mem::take(&mut self.was_asked) {
             self.view = None;
@@ -198,13 +201,13 @@ impl Group {
         }
     }
 
-    /// The answer, if nothing has changed since it was last given.
+    /// The cached result, if it is still valid.
     pub(super) fn view(&mut self) -> Option<&Arc<ServiceView>> {
         self.was_asked = true;
         self.view.as_ref()
     }
 
-    /// Makes the answer. What has not changed is taken from the last one.
+    /// Builds the query result, reusing the instances that have not changed.
     pub(super) fn build(
         &mut self,
         name: &str,
@@ -230,7 +233,7 @@ impl Group {
         view
     }
 
-    /// An instance as it is in answers, if it has been made since its last change.
+    /// The cached form of an instance, if it was built since its last change.
     pub(super) fn built(&self, place: &Place) -> Option<&Arc<Instance>> {
         self.members.get(place).and_then(|member| member.built.as_ref())
     }
@@ -266,8 +269,8 @@ fn standing(verdict: Verdict, trouble: Option<&Trouble>, is_guarded: bool) -> St
     }
 }
 
-/// Nobody works for certain. Then callers get those that work now and then, or else those whose
-/// providers did not say that they fail.
+/// The fallback when no instance is known to be healthy: offers the flapping instances, or else
+/// those that are merely unreachable and have no failing check.
 fn keep_last(instances: &mut [Listed], verdicts: impl Iterator<Item = Verdict>) {
     let any_damped = instances.iter().any(|listed| listed.standing == Standing::Damped);
     for (listed, verdict) in instances.iter_mut().zip(verdicts) {
@@ -278,5 +281,5 @@ fn keep_last(instances: &mut [Listed], verdicts: impl Iterator<Item = Verdict>) 
     }
 }
 
-/// Between two looks at a service by itself, whatever the settings are.
+/// Minimum interval between periodic re-evaluations of a service, regardless of the settings.
 const STEP_MIN: Duration = Duration::from_secs(1);

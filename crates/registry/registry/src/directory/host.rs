@@ -1,4 +1,4 @@
-//! What is registered on one host, and what its checks and the membership say.
+//! Everything registered on one host, and the health derived from its checks and membership state.
 
 use super::claims::Claim;
 use super::group::{Source, Verdict};
@@ -10,19 +10,20 @@ use base::Time;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// A host, as a whole.
+/// A host with its instances and checks.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Host {
-    /// What the membership says of its agent, and since when.
+    /// Its agent's membership state, and when that state began.
     pub(super) presence: Option<(Presence, Time)>,
     pub(super) record: Option<Claim>,
     pub(super) instances: BTreeMap<Arc<str>, Entry>,
     pub(super) checks: BTreeMap<Arc<str>, CheckEntry>,
-    /// The checks of each instance, also if it is not there yet. Those of the host are under "".
+    /// The check IDs of each instance, even one that is not registered yet. The host's own checks
+    /// are under "".
     links: BTreeMap<Arc<str>, Box<[Arc<str>]>>,
     pub(super) created: u64,
     pub(super) modified: u64,
-    /// Index of the last change of anything on it.
+    /// Index of the last change to anything on this host.
     pub(super) around: u64,
     view: Option<Arc<NodeView>>,
 }
@@ -31,10 +32,10 @@ pub(super) struct Host {
 #[derive(Clone, Debug)]
 pub(super) struct Entry {
     pub(super) claim: Claim,
-    /// The service that it is one of.
+    /// The name of its service.
     pub(super) service: Arc<str>,
     pub(super) is_vanished: bool,
-    /// A note keeps callers away.
+    /// The effect of operators' notes on it.
     pub(super) mark: Mark,
     pub(super) created: u64,
     pub(super) modified: u64,
@@ -45,14 +46,14 @@ pub(super) struct Entry {
 pub(super) struct CheckEntry {
     pub(super) claim: Claim,
     pub(super) status: Status,
-    /// The instance that it judges. Empty for one of the host.
+    /// The ID of the checked instance; empty for a host check.
     pub(super) of: Arc<str>,
     pub(super) created: u64,
     pub(super) modified: u64,
 }
 
 impl Host {
-    /// Whether nothing is left of it: nothing is registered there, and its agent is gone.
+    /// Whether the host can be dropped: nothing is registered on it, and its agent is not alive.
     pub(super) fn is_empty(&self) -> bool {
         !matches!(self.presence, Some((Presence::Alive | Presence::Suspect { .. }, _)))
             && self.record.is_none()
@@ -60,18 +61,18 @@ impl Host {
             && self.checks.is_empty()
     }
 
-    /// Whether it is one of those that callers are told of.
+    /// Whether the host appears in query results.
     pub(super) fn is_listed(&self) -> bool {
         self.record.is_some()
     }
 
-    /// It has changed. Its answer is made anew.
+    /// Marks the host as changed, and invalidates its cached view.
     pub(super) fn touch(&mut self, index: u64) {
         self.modified = index;
         self.view = None;
     }
 
-    /// Places a check, in the place of the one that is there.
+    /// Inserts or replaces a check.
     pub(super) fn set_check(&mut self, id: &str, check: &Check, claim: Claim, index: u64) {
         let of = check.service.as_deref().unwrap_or_default();
         let old = self.checks.remove_entry(id);
@@ -94,7 +95,7 @@ impl Host {
         self.checks.insert(id, CheckEntry { claim, status, of, created, modified: index });
     }
 
-    /// Takes a check away.
+    /// Removes a check.
     pub(super) fn remove_check(&mut self, id: &str) {
         if let Some((id, old)) = self.checks.remove_entry(id) {
             self.unlink(&id, &old.of);
@@ -110,13 +111,13 @@ impl Host {
         }
     }
 
-    /// The checks of an instance, or with "" of the host.
+    /// The checks of an instance, or of the host if `of` is "".
     pub(super) fn checks_of(&self, of: &str) -> impl Iterator<Item = (&Arc<str>, &CheckEntry)> {
         let links = self.links.get(of).into_iter().flatten();
         links.filter_map(|id| self.checks.get_key_value(id))
     }
 
-    /// How an instance seems to be.
+    /// The apparent health of an instance.
     pub(super) fn verdict(&self, id: &str) -> Verdict {
         let worst = |of| self.checks_of(of).map(|(_, check)| check.status).max();
         let said = worst(id).max(worst("")).unwrap_or(Status::Passing);
@@ -160,7 +161,7 @@ impl Host {
         Arc::clone(self.view.insert(Arc::new(view)))
     }
 
-    /// The checks of an instance, or with "" of the host, as callers see them.
+    /// The checks of an instance, or of the host if `of` is "", as callers see them.
     pub(super) fn check_views(&self, of: &str) -> Vec<CheckView> {
         let views = self.checks_of(of).filter_map(|(id, entry)| entry.view(id));
         let mut views: Vec<CheckView> = views.collect();
@@ -168,7 +169,7 @@ impl Host {
         views
     }
 
-    /// What the membership says, in the form of a check.
+    /// The membership state, presented as a check.
     pub(super) fn member_check(&self) -> Option<CheckView> {
         let (presence, _) = self.presence.as_ref()?;
         let (status, output) = match presence {

@@ -1,4 +1,4 @@
-//! What the directory answers. An answer that has not changed is the same one again.
+//! The directory's queries. A result that has not changed is served from the cache.
 
 use super::Directory;
 use super::group::Place;
@@ -9,7 +9,7 @@ use crate::view::{HostView, Instance, Judgement, NodeView, ServiceView};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// All services with the tags that any of their instances has.
+/// All services, each with the union of its instances' tags.
 pub type Names = BTreeMap<String, BTreeSet<String>>;
 /// All hosts, by name.
 pub type Nodes = Vec<Arc<NodeView>>;
@@ -75,19 +75,19 @@ impl Directory {
         (self.checks_index, checks)
     }
 
-    /// The version of another agent's record of this key; 0 if there is none, or if it is so great
-    /// that no honest owner has come so far.
+    /// The version of another agent's record for this key. Returns 0 if there is none, or if the
+    /// version is too high for any well-behaved owner to have reached.
     pub(crate) fn rival(&self, key: &Key, owner: &str) -> u64 {
         let rival = self.claim(key).filter(|claim| &*claim.owner != owner);
         rival.map(|claim| claim.version).filter(|version| *version < VERSION_MAX / 2).unwrap_or(0)
     }
 
-    /// Whether several agents speak for a key.
+    /// Whether several agents claim a key.
     pub(crate) fn is_contested(&self, key: &Key) -> bool {
         self.rivals.has(key)
     }
 
-    /// A key, and those of all that is of no use without it.
+    /// A key, and the keys of all records that depend on it.
     pub(crate) fn belongings(&self, key: &Key) -> Vec<Key> {
         let mut keys = vec![key.clone()];
         let Some(host) = self.hosts.get(key.node()) else { return keys };
@@ -104,7 +104,7 @@ impl Directory {
         keys
     }
 
-    /// What the membership says of each host.
+    /// The membership checks with this status, one per host.
     fn member_checks(&mut self, status: Status) -> Vec<Judgement> {
         let listed = self.hosts.iter_mut().filter(|(_, host)| host.is_listed());
         let checks = listed.filter_map(|(name, host)| {
@@ -135,7 +135,7 @@ impl Directory {
     }
 }
 
-/// Makes an instance out of its records.
+/// Builds an instance from its records.
 fn instance(hosts: &mut BTreeMap<Arc<str>, Host>, place: &Place) -> Arc<Instance> {
     let host = hosts.get_mut(&place.node).expect("an instance has a host");
     let node = host.view(&place.node);

@@ -1,4 +1,4 @@
-//! Records of others become hosts, instances and checks here, and go again.
+//! Turns replicated records into hosts, instances and checks, and removes them again.
 
 use super::claims::Claim;
 use super::group::{Group, Place};
@@ -30,7 +30,7 @@ impl Directory {
         }
     }
 
-    /// An owner says this now. Another one may say it better.
+    /// Adds or updates an owner's claim. Another owner's claim may take precedence.
     pub(super) fn add_claim(&mut self, now: Time, key: Key, claim: Claim) {
         let current = self.claim(&key).filter(|_| !self.vanished.contains_key(&key)).cloned();
         let is_alive = |owner: &str| is_alive(&self.hosts, owner);
@@ -38,14 +38,14 @@ impl Directory {
         self.place(now, key, claim);
     }
 
-    /// Puts a record in the place of the one that is there.
+    /// Installs a record, replacing the current one.
     pub(super) fn place(&mut self, now: Time, key: Key, claim: Claim) {
         let was_vanished = self.vanished.remove(&key).is_some_and(|vanished| vanished.is_lost);
         if let Some(current) = self.claim_mut(&key)
             && (&current.owner, &current.value) == (&claim.owner, &claim.value)
             && !was_vanished
         {
-            // An agent that has restarted says it all again.
+            // A restarted agent sends the same records again.
             current.version = claim.version;
             return;
         }
@@ -118,7 +118,7 @@ impl Directory {
         self.touched.instances.insert(place);
     }
 
-    /// People say something else about a service or an instance.
+    /// Applies a change in the operators' notes on a service or an instance.
     pub(crate) fn mark(&mut self, now: Time, subject: &Subject, mark: Mark) -> Vec<Topic> {
         if self.marks.get(subject).copied().unwrap_or_default() == mark {
             return Vec::new();
@@ -150,10 +150,10 @@ impl Directory {
         self.finish(now)
     }
 
-    /// What was said about an instance, and about all of its service.
+    /// The combined effect of the notes on an instance and on its service.
     fn mark_of(&self, place: &Place, service: &str) -> Mark {
         if self.marks.is_empty() {
-            return Mark::default(); // as usual: no name has to be copied
+            return Mark::default(); // the common case: avoids copying names
         }
         let mark = |subject| self.marks.get(&subject).copied().unwrap_or_default();
         let all = mark(Subject::Service(service.to_owned()));
@@ -164,7 +164,7 @@ impl Directory {
         }
     }
 
-    /// An owner does not say this any more.
+    /// Removes an owner's claim.
     pub(super) fn drop_claim(&mut self, now: Time, key: Key, owner: &str, is_deleted: bool) {
         let is_alive = |owner: &str| is_alive(&self.hosts, owner);
         if let Some(best) = self.rivals.remove(&key, owner, is_alive) {
@@ -178,9 +178,10 @@ impl Directory {
         }
     }
 
-    /// Goes through the records that are gone without a word. Their agents may have lost their disks,
-    /// and register everything anew; so nothing happens to them at first. Then an instance counts as
-    /// lost, and later it is removed. If it is one of too many, or the last one, that takes longer.
+    /// Expires records that disappeared without being deleted. Their agent may have lost its disk
+    /// and be about to register them again, so they first get a grace period. An instance then
+    /// counts as lost, and is removed later. Removal is postponed while the guard is active, or if
+    /// it is the service's last instance.
     pub(super) fn drop_vanished(&mut self, now: Time) {
         let max = self.health.vanished_max;
         let due = self.vanished.iter().filter(|(_, vanished)| vanished.since + max <= now);
@@ -220,7 +221,7 @@ impl Directory {
         group.is_some_and(|group| group.is_needed(&place))
     }
 
-    /// Takes a record out of all answers.
+    /// Removes a record from all query results.
     fn remove(&mut self, now: Time, key: &Key) {
         self.vanished.remove(key);
         let Some((name, host)) = self.hosts.get_key_value(key.node()) else { return };
@@ -251,7 +252,7 @@ impl Directory {
         }
     }
 
-    /// Takes an instance out of a service's answer.
+    /// Removes an instance from its service.
     fn leave(&mut self, now: Time, service: &Arc<str>, place: &Place) {
         self.touched.instances.remove(place);
         self.touched.services.insert(Arc::clone(service));
@@ -273,7 +274,8 @@ impl Directory {
         }
     }
 
-    /// A check has come, or is about to go: what it judges is judged again.
+    /// Marks the checked instance or host for re-evaluation, after a check is added or before it is
+    /// removed.
     fn touch_check(&mut self, node: &Arc<str>, id: &str, has_come: bool) {
         let Some(host) = self.hosts.get(node) else { return };
         let Some((id, check)) = host.checks.get_key_value(id) else { return };
@@ -293,7 +295,7 @@ impl Directory {
         }
     }
 
-    /// A host has changed, and with it all answers that name it.
+    /// Marks a host as changed, along with all results that include it.
     pub(super) fn touch_host(&mut self, name: &str) {
         let Some((name, host)) = self.hosts.get_key_value(name) else { return };
         let places = host.instances.keys();
@@ -303,7 +305,7 @@ impl Directory {
     }
 }
 
-/// Whether an agent can be asked about what it says. One that is no member counts as alive.
+/// Whether an owner is alive. An owner that is not a known member counts as alive.
 pub(super) fn is_alive(hosts: &BTreeMap<Arc<str>, Host>, owner: &str) -> bool {
     let presence = hosts.get(owner).and_then(|host| host.presence.as_ref());
     !matches!(presence, Some((Presence::Failed | Presence::Left, _)))

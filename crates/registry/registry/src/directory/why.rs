@@ -1,4 +1,4 @@
-//! Why an instance is offered, or not: who says what about it, and since when.
+//! Explains why an instance is or is not offered: which agent reports what, and since when.
 
 use super::Directory;
 use super::group::Place;
@@ -7,43 +7,43 @@ use crate::model::{Key, Status};
 use crate::view::{CheckView, Guard, Standing};
 use base::Time;
 
-/// One of the reasons for what callers are told about an instance.
+/// One reason for an instance's standing in query results.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reason {
-    /// The agent that says so; the one that was asked, for what it concludes itself.
+    /// The agent that reports it. For local conclusions, this is the queried agent.
     pub who: String,
-    /// What it says.
+    /// The reported condition.
     pub says: Says,
-    /// Since when, by the clock of the agent that was asked. `None` for checks, which have a time of
-    /// their own, and if nobody remembers.
+    /// When the condition began, by the queried agent's clock. `None` for checks, which carry their
+    /// own time, and if unknown.
     pub since: Option<Time>,
 }
 
-/// What somebody says about an instance.
+/// A condition reported about an instance.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Says {
-    /// A check of it, or of its host, does not pass.
+    /// One of its checks, or of its host's, is not passing.
     Check(CheckView),
     /// A note disables it, or its service.
     Disabled,
-    /// Its host did not answer, which is not certain yet.
+    /// Its host is suspected to have failed.
     Suspected,
-    /// Its host does not answer.
+    /// Its host has been declared dead.
     Failed,
-    /// Its host has left in peace.
+    /// Its host has left gracefully.
     Left,
-    /// The agent that had registered it does not know it any more.
+    /// The agent that registered it no longer has it.
     Vanished,
-    /// Too many of its service were lost at once, so they are offered all the same.
+    /// Too many instances of its service were lost at once, so they are still offered.
     Guarded(Guard),
-    /// It works, and has failed too often lately to be offered.
+    /// It is healthy, but withheld because it has been flapping.
     Damped,
-    /// It is offered since nobody knows of a better one.
+    /// It is offered because no better instance is known.
     LastKnown,
 }
 
 impl Directory {
-    /// The reasons; none if it simply works. `None` if there is no such instance.
+    /// The reasons; empty if the instance is simply healthy. `None` if there is no such instance.
     pub(crate) fn why(&mut self, me: &str, node: &str, id: &str) -> Option<Vec<Reason>> {
         let place = Place { node: node.into(), id: id.into() };
         let service = self.hosts.get(node)?.instances.get(id)?.service.clone();

@@ -1,4 +1,5 @@
-//! Properties of one owner's state: G10 of anti-entropy, whatever comes in whatever order.
+//! Property tests of one owner's state: replicas converge, whichever messages arrive and in
+//! whatever order.
 
 use super::{Owner, Packed};
 use crate::message::{Have, Rumour, Statement};
@@ -10,8 +11,8 @@ enum Step {
     Write(u8, u8),
     Delete(u8),
     Collect,
-    /// Somebody hears a rumour of the last write, or compares itself with the owner or with another
-    /// one, who may have little room in its answer.
+    /// A replica receives a rumour of the last write, or pulls a delta of limited size from the
+    /// owner or from another replica.
     Hear(usize),
     Merge(usize, usize, usize),
 }
@@ -34,7 +35,7 @@ fn live(owner: &Owner) -> BTreeMap<Packed, (u64, Packed)> {
     records.collect()
 }
 
-/// `to` learns what `from` knows, as far as `room` suffices.
+/// Merges a delta of at most `room` bytes from `from` into `to`.
 fn merge(from: &Owner, to: &mut Owner, mut room: usize) {
     let have = to.have("o");
     if let Some(delta) = from.since("o", &have, &mut room) {
@@ -48,7 +49,7 @@ fn whole(from: &Owner, to: &Owner) -> Owner {
     to
 }
 
-/// The owner and three others, after these steps.
+/// The owner and three replicas, after these steps.
 fn run(steps: &[Step]) -> Vec<Owner> {
     let mut all = vec![Owner::new(1); 4];
     let mut statement = Statement::new(0);
@@ -103,11 +104,12 @@ proptest! {
 
     #[test]
     fn merging_is_commutative_associative_and_idempotent(mut steps in steps()) {
-        // What somebody knows beyond its version does not count, and is not passed on.
+        // Records beyond a replica's version do not count, and are not relayed.
         steps.retain(|step| !matches!(step, Step::Hear(_)));
         let all = run(&steps);
         let (a, b, c) = (&all[1], &all[2], &all[3]);
-        // Who knows of a deletion takes nothing from one who does not: the owner brings them together.
+        // A replica that collected a tombstone rejects deltas from one that never saw it. Only the
+        // owner can reconcile the two.
         let can_join = |one: &Owner, other: &Owner| {
             one.collected() <= other.version() || other.version() == 0
         };
@@ -116,7 +118,8 @@ proptest! {
         }
         let state = |owner: &Owner| {
             let mut live = live(owner);
-            // Of a key that was written later than this, either nothing is known or an older value.
+            // For a key written after this version, the replica has either nothing or an older
+            // value.
             let latest = |key: &Packed| all[0].get(key).map_or(u64::MAX, |record| record.version);
             live.retain(|key, _| latest(key) <= owner.version());
             (owner.version(), live)
@@ -141,8 +144,8 @@ proptest! {
 
 #[test]
 fn what_was_deleted_does_not_come_back_from_one_who_knows_less() {
-    // The third one begins anew without the tombstone, and then asks the fourth one, who has the
-    // record and has never heard of its end.
+    // Replica 2 starts over without the tombstone, and then pulls from replica 3, which has the
+    // record and never saw its deletion.
     let all = run(&[
         Step::Write(2, 0),
         Step::Write(1, 0),

@@ -1,23 +1,24 @@
-//! Tells differences that last from those that rumours are about to settle.
+//! Distinguishes lasting differences from those that in-flight rumours are about to resolve.
 //!
-//! While much changes, two agents never know exactly the same. Then only those buckets are compared
-//! that have not changed on either side for a while: if they differ, a rumour was lost.
+//! Under constant change, two agents never have exactly the same state. Anti-entropy therefore
+//! compares only the buckets that have been stable on both sides for a while. If those differ, a
+//! rumour was lost.
 
 use crate::catalogue::Catalogue;
 use base::Time;
 use std::time::Duration;
 
-/// Hashes of the buckets as they were lately.
+/// Recent snapshots of the bucket hashes.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Calm {
     taken: Time,
     latest: Vec<u64>,
-    /// At least as old as a rumour may take to arrive.
+    /// The previous snapshot, at least as old as a rumour may take to arrive.
     before: Vec<u64>,
 }
 
 impl Calm {
-    /// Has to be told often that time has passed.
+    /// Takes a new snapshot if one is due. Must be called frequently.
     pub(super) fn observe(&mut self, now: Time, settle: Duration, catalogue: &Catalogue) {
         if self.latest.is_empty() || self.taken + settle <= now {
             self.before = std::mem::replace(&mut self.latest, catalogue.hashes());
@@ -25,8 +26,7 @@ impl Calm {
         }
     }
 
-    /// The hashes of all buckets. Those that have changed lately are left out, unless all are to be
-    /// compared.
+    /// The hashes of all buckets. Recently changed buckets are `None`, unless `is_thorough` is set.
     pub(super) fn hashes(&self, catalogue: &Catalogue, is_thorough: bool) -> Vec<Option<u64>> {
         let hashes = catalogue.hashes().into_iter().enumerate();
         let is_calm = |at: usize, hash: u64| is_thorough || self.before.get(at) == Some(&hash);

@@ -1,7 +1,8 @@
-//! Comparisons with peers: which buckets differ, which owners in them, and then their records.
+//! Anti-entropy with peers: finds the buckets that differ, then the owners within them, and then
+//! exchanges their records.
 //!
-//! The one that asks sends what its peer misses as well, so it is enough if one of the two can
-//! reach the other. Owners take turns: one with much to say keeps no other waiting for more than a
+//! The exchange is push-pull, so it is enough if one of the two agents can connect to the other.
+//! Owners are served round-robin: an owner with many records delays the others by at most one
 //! message.
 
 use super::Replica;
@@ -15,10 +16,10 @@ use std::sync::Arc;
 use std::time::Duration;
 use swim::CallId;
 
-/// All comparisons that this agent has begun.
+/// The anti-entropy rounds that this agent has started.
 #[derive(Clone, Debug)]
 pub(super) struct Comparing {
-    /// Those whose last hash was another one than ours.
+    /// Peers whose last hash differed from ours.
     peers: BTreeMap<Arc<str>, Peer>,
     running: BTreeMap<CallId, Comparison>,
     calls: u64,
@@ -27,33 +28,33 @@ pub(super) struct Comparing {
 
 #[derive(Clone, Copy, Debug)]
 struct Peer {
-    /// Since when it differs, or since all buckets were compared.
+    /// When its hash began to differ, or when all buckets were last compared.
     since: Time,
-    /// Not before this.
+    /// The earliest time for the next round.
     next: Time,
-    /// Comparisons in a row that changed nothing.
+    /// Consecutive rounds that changed nothing.
     vain: u32,
 }
 
-/// One comparison, which takes several questions.
+/// One anti-entropy round, which takes several requests.
 #[derive(Clone, Debug)]
 struct Comparison {
     peer: Arc<str>,
-    /// Owners of which the peer knows more: up to which generation and version.
+    /// Owners on which the peer is ahead, with its generation and version.
     wants: VecDeque<(Arc<str>, (u64, u64))>,
-    /// Owners of which it knows less, and how much.
+    /// Owners on which the peer is behind, with what it has.
     gives: VecDeque<(Arc<str>, Known)>,
-    /// Owners that it should forget.
+    /// Owners that the peer should purge.
     buried: Vec<(Arc<str>, u64)>,
-    /// Those wants that the open question is about.
+    /// The entries of `wants` that the request in flight asks for.
     asked: Vec<(Arc<str>, (u64, u64))>,
-    /// Whether it was of use to one of the two.
+    /// Whether the round has changed either side.
     has_changed: bool,
     /// Whether the peer has listed all buckets that differ.
     is_whole: bool,
 }
 
-/// How much the peer knows of an owner.
+/// How much of an owner's state the peer has.
 #[derive(Clone, Copy, Debug, Default)]
 struct Known {
     generation: u64,
@@ -66,12 +67,13 @@ impl Comparing {
         Comparing { peers: BTreeMap::new(), running: BTreeMap::new(), calls: 0, rng }
     }
 
-    /// A peer is not there any more.
+    /// Drops a peer that has failed or left.
     pub(super) fn forget(&mut self, name: &str) {
         self.peers.remove(name);
     }
 
-    /// A peer is back. Both have missed rumours, so the first difference counts.
+    /// Notes that a peer is back. Both sides have missed rumours, so the first hash mismatch starts
+    /// a round.
     pub(super) fn welcome(&mut self, now: Time, name: &str) {
         self.peers.insert(name.into(), Peer { since: now, next: now, vain: 0 });
     }
@@ -86,8 +88,8 @@ impl Comparing {
 }
 
 impl Replica {
-    /// A peer's hash has come. Rumours may still be on their way, so a difference has to last; but
-    /// an agent that has just started need not wait for any.
+    /// Handles a peer's hash. Rumours may still be in flight, so a mismatch must persist before a
+    /// round starts. An agent that has just started does not wait.
     pub(super) fn compare(&mut self, now: Time, name: &str, hash: u64, out: &mut Vec<Output>) {
         let comparing = &mut self.comparing;
         if hash == self.catalogue.hash() {
@@ -97,7 +99,7 @@ impl Replica {
         }
         let settle = self.config.settle;
         if !comparing.peers.contains_key(name) {
-            // Many may miss the same rumour, and should not all ask in the same moment.
+            // Jitter: many agents may miss the same rumour, and should not all ask at once.
             let jitter = settle / JITTER * comparing.rng.below(JITTER.into()) as u32;
             let wait = if self.is_partial { Duration::ZERO } else { settle + jitter };
             comparing.peers.insert(name.into(), Peer { since: now, next: now + wait, vain: 0 });
@@ -122,7 +124,7 @@ impl Replica {
         self.comparing.ask(Comparison::with(peer), &question, out);
     }
 
-    /// Answers a peer's question. The answer is empty if this was none.
+    /// Handles a peer's request. The response is empty if the request is malformed.
     pub(super) fn answer(&mut self, now: Time, bytes: &[u8], changes: &mut Vec<Change>) -> Vec<u8> {
         match message::question(bytes) {
             Some(Question::Compare { hashes, is_thorough }) => {
@@ -146,7 +148,7 @@ impl Replica {
         }
     }
 
-    /// A question of this agent has ended.
+    /// Handles the outcome of one of this agent's requests.
     pub(super) fn answered(
         &mut self,
         now: Time,
@@ -165,7 +167,8 @@ impl Replica {
             Some(Answer::Deltas(deltas)) => {
                 let before = self.catalogue.hash();
                 self.take(now, &deltas, &[], changes);
-                // If nothing was new, the peer has nothing more, and is not asked for ever.
+                // If nothing was new, the peer has nothing more. Stop, rather than asking
+                // indefinitely.
                 if before != self.catalogue.hash() {
                     comparison.has_changed = true;
                     self.want_again(&mut comparison, &deltas);
@@ -179,7 +182,7 @@ impl Replica {
         self.go_on(now, comparison, out);
     }
 
-    /// Lists the owners of the buckets that differ, as far as they fit into an answer.
+    /// Lists the owners in the buckets that differ, as many as fit in a response.
     fn differences(&self, theirs: &[Option<u64>], is_thorough: bool) -> Vec<u8> {
         let ours = self.calm.hashes(&self.catalogue, is_thorough);
         let numbers = (0_u16..).zip(ours.iter().zip(theirs));
@@ -204,7 +207,7 @@ impl Replica {
         message::encode(&Answer::Differ { buckets, owners, buried, is_whole })
     }
 
-    /// Finds out who misses what.
+    /// Determines which owners to pull from the peer and which to push.
     fn plan(
         &mut self,
         now: Time,
@@ -237,7 +240,7 @@ impl Replica {
         }
     }
 
-    /// Takes what a peer has sent.
+    /// Applies the deltas and purges that a peer has sent.
     fn take(
         &mut self,
         now: Time,
@@ -255,8 +258,8 @@ impl Replica {
         }
     }
 
-    /// Wants again what the last question did not bring, or not all of it. Those owners that got
-    /// nothing come first.
+    /// Requeues the owners that the last response did not fully cover. Owners for which it had
+    /// nothing go first.
     fn want_again(&self, comparison: &mut Comparison, deltas: &[Delta<'_>]) {
         let mut still = std::mem::take(&mut comparison.asked);
         still.retain(|(name, state)| {
@@ -267,7 +270,7 @@ impl Replica {
         comparison.wants.extend(still);
     }
 
-    /// Asks the next question, or ends the comparison.
+    /// Sends the next request, or ends the round.
     fn go_on(&mut self, now: Time, mut comparison: Comparison, out: &mut Vec<Output>) {
         if comparison.is_done() {
             if !comparison.is_whole && comparison.has_changed {
@@ -292,8 +295,8 @@ impl Replica {
         self.comparing.ask(comparison, &question, out);
     }
 
-    /// Lets some time pass until the next comparison with this peer: the more of them were in vain,
-    /// the more.
+    /// Schedules the next round with this peer, with exponential backoff after rounds that changed
+    /// nothing.
     fn end(&mut self, now: Time, comparison: &Comparison) {
         if let Some(peer) = self.comparing.peers.get_mut(&comparison.peer) {
             peer.vain = if comparison.has_changed { 0 } else { (peer.vain + 1).min(VAIN_MAX) };
@@ -319,7 +322,8 @@ impl Comparison {
         self.wants.is_empty() && self.gives.is_empty() && self.buried.is_empty()
     }
 
-    /// As much of what the peer misses as fits into a question. The rest waits behind the others.
+    /// The deltas for the peer that fit in one request. An owner that was cut short moves to the
+    /// back of the queue.
     fn next_gives<'a>(&mut self, catalogue: &'a Catalogue, mut room: usize) -> Vec<Delta<'a>> {
         let (mut deltas, mut rest) = (Vec::new(), Vec::new());
         while room > 0
@@ -345,12 +349,12 @@ impl Known {
         Known { generation, collected, version }
     }
 
-    /// Of an owner that the peer wants to hear nothing of.
+    /// The state for an owner that the peer has purged, so that nothing is pushed.
     fn all_of(generation: u64) -> Known {
         Known { generation, collected: u64::MAX, version: u64::MAX }
     }
 
-    /// Once the peer has taken this.
+    /// The peer's state after it applies `delta`.
     fn after(delta: &Delta<'_>) -> Known {
         let Delta { generation, collected, upto, .. } = *delta;
         Known { generation, collected, version: upto }
@@ -362,15 +366,16 @@ impl Known {
     }
 }
 
-/// At the same time: a peer that answers slowly must not keep this agent from all others.
+/// Maximum number of concurrent rounds. With more than one, a slow peer cannot block all others.
 const COMPARISONS_MAX: usize = 2;
-/// Owners in one question. With names of 20 bytes they take 40 KiB.
+/// Maximum number of owners per request. With 20-byte names they take 40 KiB.
 const WANTS_MAX: usize = 1000;
-/// Comparisons in vain double the pause so many times: to about a minute by default.
+/// How many times the backoff doubles after unproductive rounds: to about a minute by default.
 const VAIN_MAX: u32 = 6;
-/// After so many times the pause all buckets are compared, whether they are changing or not.
+/// After this many `settle` periods of mismatch, all buckets are compared, even those that are
+/// changing.
 const THOROUGH: u32 = 16;
-/// In so many steps the moments are spread in which agents ask for the same.
+/// Number of steps into which the jitter is divided.
 const JITTER: u32 = 1000;
-/// What an owner takes in a list beside its name, in bytes.
+/// Size of an owner's list entry in addition to its name, in bytes.
 const HAVE_BYTES: usize = 28;

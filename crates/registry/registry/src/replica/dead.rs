@@ -1,7 +1,8 @@
-//! Forgets agents that have been dead for long, everywhere and for good.
+//! Purges long-dead agents, permanently and on every agent.
 //!
-//! Each agent drops them when their time is over, and remembers for as long again that it did. Who
-//! compares with it learns that too, so that no two keep up each other's memory of the dead.
+//! Each agent purges a dead owner when its retention time ends, and remembers the purge for another
+//! `dead_max`. Peers learn of the purge through anti-entropy, so two agents cannot keep restoring
+//! the dead owner's records to each other.
 
 use super::{Replica, Timer};
 use crate::catalogue::Change;
@@ -10,13 +11,13 @@ use base::Time;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// What is known of the dead.
+/// The liveness of owners.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Dead {
     alive: BTreeSet<Arc<str>>,
     /// Owners that are not alive, or not known to be.
     absent: BTreeMap<Arc<str>, Absence>,
-    /// Forgotten owners: which generation it was, and until when that is remembered.
+    /// Purged owners: the generation, and until when the purge is remembered.
     buried: BTreeMap<Arc<str>, (u64, Time)>,
     missing: Vec<Arc<str>>,
 }
@@ -25,12 +26,12 @@ pub(super) struct Dead {
 struct Absence {
     since: Time,
     has_left: bool,
-    /// The membership has not said anything about it, and nobody has been told so yet.
+    /// The membership has never mentioned this owner, and it has not been reported as missing yet.
     is_unnamed: bool,
 }
 
 impl Dead {
-    /// Returns whether an agent is back that was not there.
+    /// Applies a membership change. Returns whether an absent agent has returned.
     pub(super) fn hear(&mut self, now: Time, name: &str, presence: &Presence) -> bool {
         let has_left = match presence {
             Presence::Alive | Presence::Suspect { .. } => {
@@ -52,7 +53,7 @@ impl Dead {
         false
     }
 
-    /// Whoever has not been named until now is missing.
+    /// Marks the owners that the membership has still not mentioned as missing.
     pub(super) fn miss(&mut self) {
         let unnamed = self.absent.iter_mut().filter(|(_, absence)| absence.is_unnamed);
         self.missing.extend(unnamed.map(|(name, absence)| {
@@ -65,12 +66,12 @@ impl Dead {
         std::mem::take(&mut self.missing)
     }
 
-    /// All other agents that the membership takes for alive.
+    /// All other agents that the membership considers alive.
     pub(super) fn alive(&self) -> &BTreeSet<Arc<str>> {
         &self.alive
     }
 
-    /// The generation up to which an owner is forgotten.
+    /// The generation up to which an owner has been purged.
     pub(super) fn buried(&self, name: &str) -> Option<u64> {
         self.buried.get(name).map(|(generation, _)| *generation)
     }
@@ -81,8 +82,8 @@ impl Dead {
 }
 
 impl Replica {
-    /// Whether an owner's news are still of interest. One that nobody has seen alive begins to be
-    /// forgotten.
+    /// Whether to accept updates from an owner. For an owner that has never been seen alive, this
+    /// starts the purge timer.
     pub(super) fn is_wanted(&mut self, now: Time, owner: &str, generation: u64) -> bool {
         let dead = &mut self.dead;
         if dead.buried(owner).is_some_and(|buried| generation <= buried) {
@@ -96,8 +97,8 @@ impl Replica {
         true
     }
 
-    /// Drops those whose time is over. If most agents seem to be dead, then it is rather this one
-    /// that is cut off: it forgets nobody but those that have left.
+    /// Purges the owners whose retention time has ended. If most agents appear dead, this agent is
+    /// probably the one that is partitioned, so it purges only agents that have left.
     pub(super) fn bury_old(&mut self, now: Time, changes: &mut Vec<Change>) {
         self.dead.buried.retain(|_, (_, until)| *until > now);
         let failed = self.dead.absent.values().filter(|absence| !absence.has_left).count();
@@ -115,7 +116,8 @@ impl Replica {
         }
     }
 
-    /// Another agent has forgotten this owner. This one does so too, unless it knows better.
+    /// Handles a peer's purge of an owner. This agent purges it too, unless it sees the owner alive
+    /// or has a later generation.
     pub(super) fn hear_buried(
         &mut self,
         now: Time,

@@ -1,4 +1,4 @@
-//! Rumours get lost, and comparisons find out.
+//! Tests of anti-entropy after lost rumours.
 
 use super::network::{Network, check, instance, name};
 use crate::model::{Key, Status};
@@ -10,8 +10,8 @@ const MINUTE: Duration = Duration::from_secs(60);
 
 fn plain(_: &mut Config) {}
 
-/// Time in which all agents learn what rumours have not told them: until the difference counts, a
-/// ping to the right peer, and a comparison.
+/// Time within which anti-entropy repairs a lost rumour on all agents: the settle time, a ping to
+/// the right peer, and one round.
 const REPAIR: Duration = Duration::from_secs(15);
 
 #[test]
@@ -68,7 +68,7 @@ fn rumours_alone_are_enough_if_none_is_lost() {
         network.run(SECOND / 10);
     }
     assert!(network.settle(SECOND) < SECOND);
-    // Nobody knows exactly the same for a while, which a few short questions find to be harmless.
+    // States differ briefly, and a few short requests show that no repair is needed.
     let (bytes, count) = (network.asked.0 - asked.0, network.asked.1 - asked.1);
     assert!(count < 15 && bytes < 400 * count, "{count} questions, {bytes} bytes");
 }
@@ -109,7 +109,7 @@ fn s35_reordered_and_repeated_rumours_change_nothing() {
     }
 }
 
-/// All agents list the same instances of each service.
+/// Asserts that all agents list the same instances of each service.
 pub(super) fn same_answers(network: &mut Network) {
     let answers = |network: &mut Network, agent: usize| {
         let (_, names) = network.agent(agent).services();
@@ -155,7 +155,7 @@ fn s37_the_dead_are_forgotten_everywhere_and_do_not_come_back() {
     network.register(0, &[instance("agent-0", "old", "web")]);
     network.register(1, &[instance("agent-1", "new", "web")]);
     network.settle(REPAIR);
-    // Agent 5 sleeps through it all, and would remember.
+    // Agent 5 is partitioned throughout, so it keeps the dead agent's records.
     network.cut(&[&[0, 1, 2, 3, 4], &[5]], true);
     network.run(MINUTE);
     network.stop(0, Presence::Failed);

@@ -1,4 +1,4 @@
-//! Instances fail, hosts fall silent, and callers still get somebody to call.
+//! Tests of which instances are offered when instances fail and hosts become unreachable.
 
 use super::network::{Network, check, instance, name};
 use crate::model::{Key, Status, Weights};
@@ -12,7 +12,7 @@ const MINUTE: Duration = Duration::from_secs(60);
 
 fn plain(_: &mut Config) {}
 
-/// Each of these agents has an instance of `web` with a check that passes, and all know it.
+/// A converged cluster in which each agent has an instance of `web` with a passing check.
 fn web(agents: usize, config: fn(&mut Config)) -> Network {
     let mut network = Network::new(agents, 1, config);
     for agent in 0..agents {

@@ -1,4 +1,4 @@
-//! Providers that ask for too much, and texts of all kinds.
+//! Tests of registration limits and of unusual names.
 
 use super::network::{Network, check, instance, name};
 use crate::model::{Key, Service, Status, Value};

@@ -1,7 +1,8 @@
-//! A few agents in one process, with a network that loses, delays, repeats and cuts by seed.
+//! A few agents in one process, on a seeded network that loses, delays and duplicates messages and
+//! can be partitioned.
 //!
-//! It stands for the gossip layer: rumours reach each agent or not, hashes go with pings, questions
-//! get an answer or silence, and the membership notices a cut after two seconds.
+//! It simulates the gossip layer: each rumour may or may not reach each agent, pings carry hashes,
+//! requests get a response or time out, and the membership detects a partition after two seconds.
 
 use crate::model::{Check, Key, Node, Service, Status, Value};
 use crate::{Config, Input, Output, Presence, Registry, Topic};
@@ -14,19 +15,19 @@ pub(super) struct Network {
     pub(super) agents: Vec<Option<Registry>>,
     pub(super) now: Time,
     pub(super) rng: Rng,
-    /// Percent of rumours that are lost, and that come twice.
+    /// Percentage of rumours that are lost, and that are duplicated.
     pub(super) loss: u64,
     pub(super) repeats: u64,
-    /// Pairs (from, to) between which nothing passes.
+    /// Pairs (from, to) for which all traffic is dropped.
     cuts: BTreeSet<(usize, usize)>,
     /// Pairs (from, to) where `from` cannot connect, though datagrams pass.
     pub(super) closed: BTreeSet<(usize, usize)>,
     hashes: Vec<u64>,
     events: BTreeMap<(Time, u64), Event>,
     count: u64,
-    /// What each agent has said to its host.
+    /// The changed topics that each agent has reported to its host.
     pub(super) changed: Vec<Vec<Topic>>,
-    /// Bytes of all questions and answers, and their number.
+    /// Total bytes of all requests and responses, and the number of requests.
     pub(super) asked: (usize, usize),
     pub(super) rumours: usize,
     config: fn(&mut Config),
@@ -78,7 +79,7 @@ impl Network {
         network
     }
 
-    /// An agent begins with an empty memory, and registers its host.
+    /// Starts an agent with empty state, and registers its host.
     pub(super) fn start(&mut self, agent: usize) {
         self.count += 1; // Several starts may fall into one millisecond.
         let mut config = Config::new(&name(agent), self.now.as_millis() + self.count);
@@ -87,7 +88,7 @@ impl Network {
         self.place(agent, registry);
     }
 
-    /// This registry takes the place of an agent's.
+    /// Installs `registry` as this agent, replacing any previous one.
     pub(super) fn place(&mut self, agent: usize, registry: Registry) {
         self.agents[agent] = Some(registry);
         for other in 0..self.agents.len() {
@@ -100,7 +101,7 @@ impl Network {
         self.register(agent, &[(Key::Node(name(agent)), Value::Node(node))]);
     }
 
-    /// An agent's process ends, or leaves in peace.
+    /// Stops an agent, as a crash or a graceful leave.
     pub(super) fn stop(&mut self, agent: usize, presence: Presence) {
         self.agents[agent] = None;
         for other in (0..self.agents.len()).filter(|other| *other != agent) {
@@ -132,12 +133,12 @@ impl Network {
         self.perform(agent, out);
     }
 
-    /// What the membership of `to` says about an agent.
+    /// Delivers a membership change about agent `about` to agent `to`.
     pub(super) fn tell(&mut self, to: usize, about: usize, presence: Presence) {
         self.give(to, Input::Member { name: name(about), presence });
     }
 
-    /// Cuts all links between two groups, or mends them. The membership notices after a while.
+    /// Cuts or heals all links between the groups. The membership detects the change after a delay.
     pub(super) fn cut(&mut self, groups: &[&[usize]], is_cut: bool) {
         for (at, group) in groups.iter().enumerate() {
             for other in groups.iter().enumerate().filter(|(other, _)| *other != at) {
@@ -151,7 +152,7 @@ impl Network {
         }
     }
 
-    /// Cuts one direction only, which the membership does not notice.
+    /// Cuts one direction only, which the membership does not detect.
     pub(super) fn cut_link(&mut self, from: usize, to: usize, is_cut: bool) {
         if is_cut {
             self.cuts.insert((from, to));
@@ -237,7 +238,7 @@ impl Network {
         }
     }
 
-    /// Lets time pass.
+    /// Advances simulated time.
     pub(super) fn run(&mut self, time: Duration) {
         let until = self.now + time;
         loop {
@@ -262,7 +263,7 @@ impl Network {
         self.now = until;
     }
 
-    /// Runs until all agents know the same, and returns how long that took.
+    /// Runs until all agents have converged, and returns how long that took.
     pub(super) fn settle(&mut self, max: Duration) -> Duration {
         let start = self.now;
         while !self.is_settled() {

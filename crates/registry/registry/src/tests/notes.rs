@@ -1,4 +1,4 @@
-//! Notes that anybody writes anywhere, and clients that go from agent to agent.
+//! Tests of notes written through any agent, and of clients that move between agents.
 
 use super::network::{Network, instance, name};
 use crate::model::Weights;
@@ -65,7 +65,7 @@ fn both_sides_of_a_partition_write_and_somebody_settles_it() {
     }
     assert!(network.changed[3].contains(&Topic::Notes(web.clone())));
     let seen = network.agent(3).notes(&web).context;
-    // It travels as a header would carry it.
+    // Round-trip the context through text, as a header would.
     let seen: Context = seen.to_string().parse().unwrap();
     write(&mut network, 3, &web, text("settled"), &seen);
     network.settle(MINUTE);
@@ -194,7 +194,7 @@ fn s51_s54_an_answer_is_not_shown_before_its_question() {
     let mut network = Network::new(3, 6, plain);
     network.settle(MINUTE);
     let (question, answer) = (about("question"), about("answer"));
-    // Agent 2 hears nothing of the question.
+    // Agent 2 does not receive the note on `question`.
     network.cut_link(0, 2, true);
     network.cut_link(2, 0, true);
     network.closed.insert((2, 1));
@@ -221,7 +221,7 @@ fn s54_a_question_that_is_lost_for_good_is_reported_with_the_answer() {
     write(&mut lost, 0, &question, text("which?"), &Context::default());
     let mut session = Session::default();
     write_as(&mut lost, 0, &answer, text("x"), &Context::default(), &mut session);
-    // An agent that knew it writes, and only that reaches the others.
+    // An agent that has seen `question` writes `answer`, and only that write reaches the others.
     let context = lost.agent(0).notes(&question).context;
     session.see(&question, &context);
     network.cut(&[&[0], &[1, 2]], true);

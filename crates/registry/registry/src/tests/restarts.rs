@@ -1,4 +1,4 @@
-//! Agents start again, with what they have saved or without, and partitions heal.
+//! Tests of restarts, with and without saved state, and of partitions that heal.
 
 use super::comparisons::same_answers;
 use super::network::{Network, instance, name};
@@ -101,7 +101,7 @@ fn a_restart_from_disk_changes_no_answer() {
     network.settle(MINUTE);
     network.run(2 * MINUTE);
     assert_eq!(network.agent(0).service("web"), before);
-    // It can go on from where it was.
+    // The restarted agent can still change its earlier records.
     network.deregister(1, &Key::Service("agent-1".into(), "web".into()));
     network.run(SECOND);
     assert!(network.agent(0).service("web").instances.is_empty());

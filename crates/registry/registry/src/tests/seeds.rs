@@ -1,4 +1,5 @@
-//! Many small worlds by seed: whatever has happened in them, all agents agree once it is over.
+//! Seeded random simulations of small clusters: whatever faults occur, all agents converge once the
+//! faults end.
 //!
 //! `REGISTRY_SEEDS=10000 cargo nextest run -p registry seeds` runs more of them.
 
@@ -14,7 +15,7 @@ use std::time::Duration;
 const SECOND: Duration = Duration::from_secs(1);
 const MINUTE: Duration = Duration::from_secs(60);
 
-/// Tombstones do not last long, so that agents miss deletions.
+/// Uses short-lived tombstones, so that agents miss deletions.
 fn hasty(config: &mut Config) {
     config.tombstone_min = 20 * SECOND;
     config.answer_max_bytes = 2000;
@@ -84,7 +85,7 @@ fn step(network: &mut Network) {
                 network.deregister(agent, &key);
             }
         }
-        // A host without an agent, for which any of them may speak.
+        // A host without an agent, which any agent may register.
         15 => network.register(agent, &[instance("printer", "ipp", "print")]),
         16 => {
             let (sides, is_cut) = (network.rng.below(agents) as usize, network.rng.percent(60));
@@ -108,7 +109,7 @@ fn step(network: &mut Network) {
     }
 }
 
-/// With its memory, with an empty one, or with an old one.
+/// Restarts an agent with its current state, with an older saved state, or with none.
 fn restart(network: &mut Network, agent: usize) {
     let at = WallTime(0);
     let file = network.agent(agent).state(at).encode();
@@ -128,10 +129,10 @@ fn catalogue(network: &mut Network, agent: usize) -> Catalogue {
     network.agent(agent).state(WallTime(0)).into_catalogue()
 }
 
-/// How far an agent knows another one within its generation: collected and version.
+/// For each (agent, owner) pair, the last observed generation, collected version and version.
 type Seen = BTreeMap<(usize, usize), (u64, u64, u64)>;
 
-/// G9: nobody knows less of an owner than before, but after its own restart.
+/// Asserts that an agent's copy of an owner never moves backwards, except when the agent restarts.
 fn never_back(network: &mut Network, seen: &mut Seen) {
     for agent in 0..network.agents.len() {
         let catalogue = catalogue(network, agent);
@@ -153,7 +154,7 @@ fn never_back(network: &mut Network, seen: &mut Seen) {
     }
 }
 
-/// G8: whoever has an owner's last version has exactly its records.
+/// Asserts that every agent has exactly the records that each owner has.
 fn as_their_owners_say(network: &mut Network) {
     let all: Vec<Catalogue> = (0..network.agents.len()).map(|a| catalogue(network, a)).collect();
     for (agent, catalogue) in all.iter().enumerate() {

@@ -1,4 +1,4 @@
-//! What comes over the network, good or bad.
+//! Tests of valid and malformed network input.
 
 use super::*;
 use crate::wire::{Answer, Asked, Question, Rumour};
@@ -7,7 +7,7 @@ use proptest::prelude::{ProptestConfig, any, prop_assert_eq, proptest};
 #[test]
 fn s30_unknown_fields_news_and_kinds_are_skipped() {
     let mut lab = Lab::new(&["a"]);
-    // A later version has a ninth field in the header, and an unknown kind of news before a known.
+    // A later version has a ninth header field, and an unknown kind of update before a known one.
     let mut bytes = wire::encode(&Header {
         relay: Some(Relay { subject: 1, within_ms: 1 }),
         ..header("a", Kind::Gossip, 0)
@@ -68,7 +68,7 @@ fn a_host_asks_another_one() {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(256))]
 
-    /// Damaged bytes neither stop a member nor make it forget that it lives.
+    /// Malformed input neither crashes a member nor makes it consider itself dead.
     #[test]
     fn s31_damaged_messages_do_no_harm(
         cut in 0..400_usize,

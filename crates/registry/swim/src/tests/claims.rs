@@ -1,4 +1,4 @@
-//! What is believed.
+//! Tests of which claims a member accepts.
 
 use super::*;
 use std::sync::Arc;
@@ -73,7 +73,7 @@ fn s11_a_member_that_starts_again_outdoes_its_earlier_life() {
     let again = Claim { record: record("b", 2, 0).into(), state: State::Alive, accusation: None };
     lab.hear(again);
     assert_eq!(lab.state("b"), Some(State::Alive));
-    // Its own earlier life had a clock that ran ahead.
+    // Before its own restart, this member's clock was ahead.
     let earlier =
         Claim { record: record("me", 9, 17).into(), state: State::Dead, accusation: None };
     lab.hear(earlier);

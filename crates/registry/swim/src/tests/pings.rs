@@ -1,8 +1,8 @@
-//! Whom a member asks, and whom it accuses.
+//! Tests of which peers a member probes and suspects.
 
 use super::*;
 
-/// `b` is pinged next. Returns the number of the ping.
+/// Advances time until `b` is pinged. Returns the ping's sequence number.
 fn ping_of_b(lab: &mut Lab) -> u16 {
     for _ in 0..20 {
         let due = lab.swim.deadline().unwrap();
@@ -18,7 +18,7 @@ fn ping_of_b(lab: &mut Lab) -> u16 {
     panic!("b has no turn");
 }
 
-/// The member at this address answers a ping.
+/// Delivers an ack from the member at this address.
 fn answer(lab: &mut Lab, from: SocketAddr, number: u16) {
     let SocketAddr::V4(v4) = from else { panic!("all have short addresses") };
     let name = char::from(v4.ip().octets()[3]).to_string();
@@ -27,7 +27,7 @@ fn answer(lab: &mut Lab, from: SocketAddr, number: u16) {
     lab.give(Input::Datagram { from, bytes: bytes.into() });
 }
 
-/// Time passes, and all but `b` answer.
+/// Advances time while all peers except `b` acknowledge pings.
 fn pass_without_b(lab: &mut Lab, ms: u64) -> Vec<Output> {
     let until = lab.now + Duration::from_millis(ms);
     let mut all = Vec::new();
@@ -77,7 +77,7 @@ fn a_silent_member_is_asked_in_all_ways_and_then_suspected() {
     assert!(out.contains(&Output::Event(Event::Failed("b".into()))));
 }
 
-/// How often somebody at this address was pinged.
+/// How often this address was pinged.
 fn pings(out: &[Output], address: SocketAddr) -> usize {
     let is_ping = |output: &&Output| {
         let Output::Datagram { to, bytes } = output else { return false };
@@ -208,7 +208,7 @@ fn a_member_hears_first_what_is_said_of_itself() {
     let mut lab = Lab::new(&["a", "b"]);
     lab.hear(claim("a", 0, State::Suspect));
     lab.out.clear();
-    // It hears that even if the news have been sent often enough.
+    // The claim is included even after it has reached the retransmit limit.
     lab.swim.queue = crate::queue::Queue::default();
     lab.datagram(header("a", Kind::Ping, 5), &[]);
     let (_, _, news) = lab.sent(Kind::Ack).remove(0);

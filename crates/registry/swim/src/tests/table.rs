@@ -1,4 +1,4 @@
-//! The ring, turns and digests.
+//! Tests of the ring, the probe order and digests.
 
 use super::*;
 use crate::members::{Member, Members};
@@ -28,7 +28,7 @@ fn s32_each_has_its_turn_in_time_while_others_join() {
             let now = turn * 10 + step;
             let id = members.next_in_turn(&mut rng).unwrap();
             let before = last.insert(id, now).unwrap_or(now);
-            // Two passes, and those that have joined meanwhile.
+            // Two full rounds, plus the members that joined meanwhile.
             assert!(now - before < 2 * 20 + 5, "{id:?} has waited for {} turns", now - before);
         }
     }
