@@ -2,7 +2,7 @@
 //!
 //! | module | covers |
 //! |---|---|
-//! | `comparisons` | lost rumours, anti-entropy, deletions that race older copies, purging of dead agents |
+//! | `comparisons` | lost rumours, anti-entropy, deletions that race older copies, dead agents |
 //! | `health` | health, the mass-failure guard, rolling restarts |
 //! | `limits` | registration limits and unusual names |
 //! | `notes` | sessions, causal dependencies, notes that outlive their writers |

@@ -5,7 +5,7 @@
 //! | scenario | tested in |
 //! |---|---|
 //! | all members find each other; a seed is down at the start; two clusters merge | simulator |
-//! | messages from another cluster; name conflicts; a dead member's name at a new address | `claims`, simulator |
+//! | other clusters; name conflicts; a dead member's name at a new address | `claims`, simulator |
 //! | a crash; a lost leave announcement; packet loss | simulator |
 //! | leaving while suspect; restarts; refuting a death; stale claims | `claims` |
 //! | a suspicion of an unknown member; the largest metadata | `claims` |
