@@ -1,18 +1,19 @@
-//! CPU and instructions for each committed entry, ours beside others'.
+//! Compares the CPU time and instructions per committed entry of Quorate and other implementations.
 //!
-//! `cargo bench [-- [--entries N] [--rounds N] [--instructions] [FILTER ...]]`. All candidates take
-//! turns, so that a busy machine is as busy for each; of the rounds the median counts. CPU is the
-//! thread's own: everything happens in one. `--instructions` runs each row under callgrind, too.
+//! `cargo bench [-- [--entries N] [--rounds N] [--instructions] [FILTER ...]]`. The candidates
+//! alternate, so that load on the machine affects all of them equally. The result is the median of
+//! the rounds. Everything runs in one thread, whose CPU time is measured. `--instructions` also
+//! runs each row under callgrind.
 
 use anyhow::{Context, Result, bail};
 use quorate_benches::{CANDIDATES, Candidate, Ensemble, Load, measured};
 use rustix::time::{ClockId, clock_gettime};
 use std::process::Command;
 
-/// Sizes of an item in bytes, and how many are under way.
+/// The item sizes in bytes. `WINDOWS` has the numbers of items in flight.
 const SIZES: [usize; 2] = [16, 128];
 const WINDOWS: [usize; 3] = [1, 16, 256];
-/// Items before those that count: all that a log keeps, and some more.
+/// The number of warm-up items: slightly more than a log retains.
 const WARM_UP: usize = 10_240;
 
 struct Arguments {
@@ -31,7 +32,7 @@ fn main() -> Result<()> {
             Ok(words.next().with_context(|| format!("{word} wants a number"))?.parse()?)
         };
         match &*word {
-            "--bench" => {} // cargo says so
+            "--bench" => {} // passed by cargo
             "--entries" => arguments.entries = number()?,
             "--rounds" => arguments.rounds = number()?.max(1),
             "--instructions" => arguments.instructions = true,
@@ -43,7 +44,7 @@ fn main() -> Result<()> {
     compare(&arguments)
 }
 
-/// Runs one row, once, for a counter to look at.
+/// Runs one row once, for the instruction counter.
 fn one(words: &[String]) -> Result<()> {
     let [name, size, window, entries] = words else { bail!("--one NAME SIZE WINDOW ENTRIES") };
     let candidate = CANDIDATES.iter().find(|candidate| candidate.name == name);
@@ -53,7 +54,8 @@ fn one(words: &[String]) -> Result<()> {
     Ok(())
 }
 
-/// Runs the load once logs are as long as they become; gives what `measure` does of it.
+/// Warms up until the logs have their full length, then runs the load through `measure` and returns
+/// its result.
 fn run<T>(
     candidate: &Candidate,
     load: &Load,
@@ -69,7 +71,7 @@ fn run<T>(
     measured
 }
 
-/// CPU for each entry, in ns.
+/// The CPU time per entry, in ns.
 fn time(ensemble: &mut dyn Ensemble, load: &Load) -> f64 {
     let start = clock_gettime(ClockId::ThreadCPUTime);
     measured(ensemble, load);
@@ -120,7 +122,7 @@ fn row(size: usize, window: usize) -> String {
     format!("{size}x{window}")
 }
 
-/// Instructions for each entry, by callgrind.
+/// The instructions per entry, counted by callgrind.
 fn instructions(candidate: &Candidate, load: &Load) -> Result<f64> {
     const ENTRIES: usize = 2560;
     let file = std::env::temp_dir().join(format!("quorate-benches-{}", std::process::id()));

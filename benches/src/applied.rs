@@ -1,16 +1,16 @@
-//! The state machine: as small as one can be that sees order and loss.
+//! The smallest state machine that detects reordered and lost items.
 
-/// What was applied.
+/// A summary of the items that a member has applied.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Applied {
-    /// How many items.
+    /// The number of items.
     pub items: u64,
-    /// All of them, in order.
+    /// An order-sensitive hash of all items.
     pub digest: u64,
 }
 
 impl Applied {
-    /// One more.
+    /// Applies one item.
     pub fn apply(&mut self, item: &[u8]) {
         let head = item.first_chunk().map_or(0, |head| u64::from_le_bytes(*head));
         self.items += 1;
@@ -18,5 +18,5 @@ impl Applied {
     }
 }
 
-/// Of FNV-1a.
+/// The prime of FNV-1a.
 const PRIME: u64 = 0x0000_0100_0000_01b3;

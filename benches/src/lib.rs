@@ -1,9 +1,11 @@
-//! Three members of a Raft or a Paxos in one thread, of Quorate and of others, under the same load.
+//! Runs three Raft or Paxos members in one thread, from Quorate and from other libraries, under the
+//! same load.
 //!
-//! An [`Ensemble`] orders items: each is put into an in-memory log and acknowledged from there on
-//! all three members, committed, and applied on all three to the same [`Applied`]. Links are queues,
-//! disks are memory and take no time, so what is measured is what the protocol costs. `cargo bench`
-//! prints CPU and instructions for each entry; `README.md` says what is alike and what is not.
+//! An [`Ensemble`] orders items. Each item is appended to an in-memory log and acknowledged on all
+//! three members, committed, and applied on all three to an [`Applied`]. Links are queues and disks
+//! are memory with no latency, so only the cost of the protocol is measured. `cargo bench` prints
+//! the CPU time and instructions per entry; `README.md` explains what is comparable and what is
+//! not.
 
 mod applied;
 mod load;
@@ -15,33 +17,33 @@ mod tikv;
 pub use applied::Applied;
 pub use load::Load;
 
-/// Three members, one of which leads.
+/// Three members, one of which is the leader.
 pub trait Ensemble {
-    /// Orders all of the load's items, until every member has applied them.
+    /// Orders all items of the load, and returns when every member has applied them.
     fn run(&mut self, load: &Load);
 
-    /// What each member has applied.
+    /// The applied state of each member.
     fn applied(&self) -> Vec<Applied>;
 }
 
-/// An implementation by its name.
+/// An implementation under comparison.
 pub struct Candidate {
-    /// As it is printed and asked for.
+    /// The name in the output and in filters.
     pub name: &'static str,
-    /// Makes an ensemble that has a leader.
+    /// Starts an ensemble that has a leader.
     pub start: fn() -> Box<dyn Ensemble>,
 }
 
-/// What goes over a link.
+/// The form in which messages cross a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Link {
-    /// Messages as they are in memory.
+    /// In-memory structs, without serialization.
     Structs,
-    /// Messages as bytes, without a checksum.
+    /// Serialized bytes, without a checksum.
     Bytes,
 }
 
-/// All that are compared, ours first.
+/// All compared implementations, Quorate's first.
 pub const CANDIDATES: &[Candidate] = &[
     Candidate { name: "quorate", start: || Box::new(ours::Members::raft()) },
     Candidate { name: "quorate-paxos", start: || Box::new(ours::Members::paxos()) },
@@ -55,14 +57,14 @@ pub const CANDIDATES: &[Candidate] = &[
     Candidate { name: "openraft", start: || Box::new(openraft::Members::start()) },
 ];
 
-/// What is counted: known to the counter by its name, so never a part of its caller.
+/// The measured function. The instruction counter finds it by name, so it must not be inlined.
 #[inline(never)]
 pub fn measured(ensemble: &mut dyn Ensemble, load: &Load) {
     ensemble.run(load);
     std::hint::black_box(ensemble);
 }
 
-/// Entries that a log keeps in memory: older ones go.
+/// The number of entries that a log keeps in memory. Older entries are dropped.
 const RECENT: usize = 10_000;
 
 #[cfg(test)]

@@ -1,18 +1,18 @@
-//! What is to be ordered.
+//! The workload.
 
 use bytes::Bytes;
 
-/// Items, and how many of them are under way at the same time.
+/// The items to order, and how many of them are in flight at a time.
 #[derive(Clone, Debug)]
 pub struct Load {
-    /// All of them: slices of one buffer, as who reads requests from a socket has them.
+    /// The items, as slices of one buffer, like requests that a server has read from a socket.
     pub items: Vec<Bytes>,
-    /// So many are proposed and not yet applied where they were proposed.
+    /// The number of items that are proposed but not yet applied on the proposing member.
     pub window: usize,
 }
 
 impl Load {
-    /// So many items of that size, in bytes, at least 8.
+    /// Creates `count` items of `size` bytes each. `size` must be at least 8.
     #[must_use]
     pub fn new(count: usize, size: usize, window: usize) -> Load {
         let mut bytes = vec![7; count * size];

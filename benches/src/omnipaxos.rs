@@ -1,5 +1,5 @@
-//! The crate `omnipaxos`: messages are passed as they are in memory or as bytes, all that there are at
-//! a moment.
+//! The driver for the crate `omnipaxos`. All pending messages are passed at once, as structs or as
+//! bytes.
 
 use crate::{Applied, Ensemble, Link, Load, RECENT};
 use bytes::Bytes;
@@ -17,7 +17,7 @@ impl Entry for Item {
     type Snapshot = NoSnapshot;
 }
 
-/// A message on its way.
+/// A message in flight.
 enum Packet {
     Struct(Message<Item>),
     Bytes(Vec<u8>),
@@ -26,12 +26,12 @@ enum Packet {
 struct Member {
     node: OmniPaxos<Item, MemoryStorage<Item>>,
     inbox: Vec<Packet>,
-    /// How much of the log is applied.
+    /// The length of the applied prefix of the log.
     upto: usize,
     applied: Applied,
 }
 
-/// Three of them.
+/// An ensemble of three members.
 pub(crate) struct Members {
     link: Link,
     members: Vec<Member>,
@@ -58,7 +58,7 @@ impl Members {
         loop {
             all.members.iter_mut().for_each(|member| member.node.tick());
             all.flow(&Load::new(0, 8, 0));
-            // It takes proposals once a majority has promised.
+            // The leader accepts proposals once a majority has promised.
             if let Some((leader, true)) = all.members[0].node.get_current_leader() {
                 all.leader = leader as usize - 1;
                 return all;
@@ -66,7 +66,7 @@ impl Members {
         }
     }
 
-    /// The next items, as many as may be under way.
+    /// Proposes as many items as the window allows.
     fn propose(&mut self, load: &Load) {
         let member = &mut self.members[self.leader];
         let under_way = self.next - (member.applied.items - self.before) as usize;
@@ -112,7 +112,7 @@ impl Members {
         }
     }
 
-    /// Applies what is decided. Returns whether there was something.
+    /// Applies the decided entries. Returns whether there were any.
     fn apply(&mut self, id: usize) -> bool {
         let member = &mut self.members[id];
         if member.node.get_decided_idx() == member.upto {
@@ -125,7 +125,7 @@ impl Members {
             }
         }
         member.upto += decided.len();
-        // All members must have what goes.
+        // Only entries that all members have applied may be trimmed.
         let everywhere = self.members.iter().map(|member| member.upto).min().unwrap_or(0);
         if id == self.leader && everywhere >= self.trimmed + 2 * RECENT {
             self.trimmed = everywhere - RECENT;

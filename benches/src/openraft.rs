@@ -1,5 +1,5 @@
-//! The `openraft` crate: on a runtime of one thread, a task for each item under way. A call to
-//! another member is a call of its handle, with the messages as they are in memory.
+//! The driver for the `openraft` crate, on a single-threaded runtime with one task for each item in
+//! flight. An RPC to another member is a direct call of its handle, without serialization.
 
 use crate::{Applied, Ensemble, Load, RECENT};
 use bytes::Bytes;
@@ -23,7 +23,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::runtime::{Builder, Runtime};
 
 openraft::declare_raft_types!(
-    /// Items in, nothing out.
+    /// Requests are items, and responses are empty.
     pub(crate) Types: D = Bytes, R = ()
 );
 
@@ -36,11 +36,11 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// A log in memory, of which the oldest entries go.
+/// An in-memory log that drops its oldest entries.
 #[derive(Default)]
 struct Log {
     vote: Option<Vote<u64>>,
-    /// The index of the first entry that is here.
+    /// The index of the first retained entry.
     first: u64,
     entries: VecDeque<Entry<Types>>,
 }
@@ -120,7 +120,7 @@ impl RaftLogStorage<Types> for Store {
     }
 }
 
-/// What a member has applied.
+/// The state machine of a member.
 #[derive(Clone, Default)]
 struct State {
     applied: Arc<Mutex<Applied>>,
@@ -195,7 +195,7 @@ impl RaftNetworkFactory<Types> for Network {
     }
 }
 
-/// To one other member: its handle, once it is there.
+/// A link to another member, which caches that member's handle on first use.
 struct Link {
     handles: Handles,
     target: u64,
@@ -235,7 +235,7 @@ impl RaftNetwork<Types> for Link {
     }
 }
 
-/// Three of them.
+/// An ensemble of three members.
 pub(crate) struct Members {
     runtime: Runtime,
     leader: Raft<Types>,
@@ -274,13 +274,13 @@ impl Members {
         applied.iter().for_each(|applied| *lock(applied) = Applied::default());
         let all = Members { runtime, leader, handles, applied };
         all.settle();
-        // From now on nothing happens by time, as with the others.
+        // Disable timers from here on, as for the other candidates.
         lock(&all.handles).values().for_each(|raft| raft.runtime_config().tick(false));
         all.applied.iter().for_each(|applied| *lock(applied) = Applied::default());
         all
     }
 
-    /// All members apply what the leader has.
+    /// Waits until all members have applied the leader's log.
     fn settle(&self) {
         let last = self.leader.metrics().borrow().last_log_index;
         let handles: Vec<Raft<Types>> = lock(&self.handles).values().cloned().collect();

@@ -1,4 +1,5 @@
-//! Quorate's engines, Raft and Paxos: their frames go through queues, their records into a log in memory.
+//! The driver for Quorate's Raft and Paxos engines. Frames pass through queues, and records go to
+//! an in-memory log.
 
 use crate::{Applied, Ensemble, Load, RECENT};
 use base::{Lsn, Machine, NodeId, Rng, Time, Zxid};
@@ -12,22 +13,22 @@ struct Member<E> {
     engine: E,
     journal: VecDeque<Record>,
     written: Lsn,
-    /// The last place given out, while it is primary.
+    /// The last zxid that the member has assigned, while it is primary.
     primary: Option<Zxid>,
     applied: Applied,
-    /// Both ends of its links: its own, and whose and which the other one is.
+    /// The member's links: its own link id, the peer's index, and the peer's link id.
     links: Vec<(LinkId, usize, LinkId)>,
 }
 
-/// Three of them.
+/// An ensemble of three members.
 pub(crate) struct Members<E> {
     now: Time,
     members: Vec<Member<E>>,
     inbox: VecDeque<(usize, Input)>,
     outputs: Vec<Output>,
-    /// The load's items that are proposed by now.
+    /// The number of items of the load that have been proposed.
     next: usize,
-    /// What the leader had applied before.
+    /// The number of items that the leader had applied before this load.
     before: u64,
     leader: usize,
 }
@@ -88,7 +89,8 @@ impl<E: Machine<Input = Input, Output = Output>> Members<E> {
         all
     }
 
-    /// The next items, as many as may be under way, in one piece: all that a host has at a moment.
+    /// Proposes as many items as the window allows, in one batch, as a host does with all pending
+    /// requests.
     fn propose(&mut self, load: &Load) {
         let member = &mut self.members[self.leader];
         let under_way = self.next - (member.applied.items - self.before) as usize;
@@ -114,7 +116,7 @@ impl<E: Machine<Input = Input, Output = Output>> Members<E> {
         }
     }
 
-    /// What is written is durable at once: no gate is ever shut.
+    /// Performs a member's outputs. Writes are durable at once, so no message is ever held back.
     #[expect(clippy::wildcard_enum_match_arm, reason = "nothing fails in this world")]
     fn perform(&mut self, id: usize) {
         let mut outputs = std::mem::take(&mut self.outputs);

@@ -1,5 +1,5 @@
-//! The `raft` crate of TiKV: driven as its documentation says, with all proposals that are there in
-//! one message, and all messages that are there before the next `Ready`.
+//! The driver for TiKV's `raft` crate, following its documentation. All pending proposals go into
+//! one message, and all pending messages are handled before the next `Ready`.
 
 use crate::{Applied, Ensemble, Link, Load, RECENT};
 use bytes::Bytes;
@@ -15,13 +15,13 @@ struct Member {
     applied: Applied,
 }
 
-/// Something on its way.
+/// A message in flight.
 enum Packet {
     Struct(Message),
     Bytes(Bytes),
 }
 
-/// Three of them.
+/// An ensemble of three members.
 pub(crate) struct Members {
     link: Link,
     members: Vec<Member>,
@@ -57,7 +57,7 @@ impl Members {
         all
     }
 
-    /// The next items, as many as may be under way, in one message.
+    /// Proposes as many items as the window allows, in one message.
     fn propose(&mut self, load: &Load) {
         let member = &mut self.members[LEADER];
         let under_way = self.next - (member.applied.items - self.before) as usize;
@@ -158,5 +158,5 @@ impl Ensemble for Members {
     }
 }
 
-/// Who is made to lead.
+/// The index of the member that is made leader.
 const LEADER: usize = 0;

@@ -1,11 +1,11 @@
-//! Access lists and identities: a list that is kept is one that may be kept again.
+//! ACLs and identities: an ACL that the server stores must be accepted again.
 
 use auth::{Config, DigestAlg};
 use jute::{Encode, Reader, Writer};
 use std::net::{IpAddr, Ipv6Addr};
 use wire::{Acl, Acls, Id, perms};
 
-/// The bytes as a list and as an identity of each scheme.
+/// Uses the bytes as an ACL, and as an identity of each scheme.
 pub(crate) fn list(data: &[u8]) {
     let config = Config::default();
     let text = String::from_utf8_lossy(data);
@@ -36,7 +36,7 @@ fn identities(config: &Config, data: &[u8], text: &str) -> Vec<Id> {
     ids
 }
 
-/// What a list becomes stays as it is when it is given again.
+/// Checks that normalizing an ACL is idempotent.
 fn fix(config: &Config, acls: Option<Acls<'_>>, ids: &[Id]) {
     let Ok(fixed) = config.fix_up(acls, ids) else { return };
     let list = fixed.into_vec();
@@ -53,7 +53,7 @@ fn fix(config: &Config, acls: Option<Acls<'_>>, ids: &[Id]) {
     assert_eq!(encoded, bytes);
 }
 
-/// Expansion may make duplicates, which the next check removes.
+/// Expanding `auth` entries may create duplicates, which the next normalization removes.
 fn has_duplicates(list: &[Acl]) -> bool {
     let mut sorted = list.to_vec();
     sorted.sort_unstable();

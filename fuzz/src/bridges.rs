@@ -1,10 +1,10 @@
-//! Nodes of service discovery in ZooKeeper.
+//! Service discovery znodes that the bridge imports from ZooKeeper.
 
 use agent::bridge::{Target, plan};
 use registry::{PAIRS_MAX, VALUE_MAX};
 
-/// The first line as the path of a node, below the bridge's folder, and the rest as its data. It is one
-/// instance at most, with metadata that the registry takes.
+/// The first line is the path of a znode below the bridge's root, and the rest is its data. The
+/// znode must yield at most one instance, with metadata within the registry's limits.
 pub(crate) fn node(data: &[u8]) {
     let end = data.iter().position(|byte| *byte == b'\n').unwrap_or(data.len());
     let Ok(path) = std::str::from_utf8(&data[..end]) else { return };

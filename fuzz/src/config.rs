@@ -1,10 +1,10 @@
-//! Configuration: any text is a configuration or a list of errors that can be shown.
+//! Configuration files: any text must yield a configuration or a list of printable errors.
 
 use ::config::{Errors, Loaded, Sources, from_jvm_flags, parse, properties};
 use quorate_client::Properties;
 use std::path::Path;
 
-/// A `zoo.cfg`.
+/// Parses the bytes as a `zoo.cfg`.
 pub(crate) fn zoo_cfg(data: &[u8]) {
     show(&parse("zoo.cfg", data));
     let read = properties::read("zoo.cfg", data);
@@ -16,7 +16,7 @@ pub(crate) fn zoo_cfg(data: &[u8]) {
     reads_back(key, value);
 }
 
-/// An entry that is written reads back, but for the blanks around both parts.
+/// Checks that a written entry reads back, except for the whitespace around key and value.
 fn reads_back(key: &str, value: &str) {
     let text = properties::write_entry(key, value);
     let again = properties::read("again", text.as_bytes());
@@ -27,7 +27,8 @@ fn reads_back(key: &str, value: &str) {
     assert_eq!((&entry.key, &entry.value), (&trim(key), &trim(value)));
 }
 
-/// Any properties file. What is read can be written and read again, and what is taken out is gone.
+/// Parses the bytes as a properties file. Entries must round-trip, and a removed key must be
+/// absent.
 pub(crate) fn properties_file(data: &[u8]) {
     let Ok(letters) = java_config::decode(data) else { return };
     let keys: Vec<String> = java_config::entries(letters.as_str())
@@ -53,7 +54,8 @@ pub(crate) fn properties_file(data: &[u8]) {
     }
 }
 
-/// A file of client properties. Where the servers' parser finds no fault, both read the same.
+/// Parses the bytes as client properties. If the server's parser finds no error, both parsers must
+/// agree.
 pub(crate) fn client_properties(data: &[u8]) {
     const KEY: &str = "zookeeper.ssl.trustStore.location";
     let Ok(text) = std::str::from_utf8(data) else { return };
@@ -63,7 +65,7 @@ pub(crate) fn client_properties(data: &[u8]) {
     };
     let read = properties::read("client", data);
     if let Some(tls) = properties.tls
-        // Zeros may mean UTF-16 to the other one.
+        // The server's parser may interpret NUL bytes as UTF-16.
         && text.is_ascii()
         && !text.contains('\0')
         && read.errors.is_empty()
@@ -75,14 +77,14 @@ pub(crate) fn client_properties(data: &[u8]) {
     }
 }
 
-/// Flags of a JVM, alone and over a complete file.
+/// Parses the bytes as JVM flags, alone and on top of a complete file.
 pub(crate) fn jvm_flags(data: &[u8]) {
     let text = String::from_utf8_lossy(data);
     show(&from_jvm_flags(&text).config());
     show(&from_jvm_flags(&text).file("zoo.cfg", b"dataDir=/d\nclientPort=1\n").config());
 }
 
-/// A script beside `zoo.cfg`, as `java.env`.
+/// Parses the bytes as a `java.env` script next to `zoo.cfg`.
 pub(crate) fn start_script(data: &[u8]) {
     let variable =
         |name: &str| (name == "JVMFLAGS").then(|| "-Xmx1g -Dzookeeper.snapCount=5".to_owned());

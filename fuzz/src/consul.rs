@@ -1,4 +1,4 @@
-//! Consul's API: what any client may send to an agent.
+//! Consul's API: the input that any client can send to an agent.
 
 use base::{Rng, Time, WallTime};
 use consul::{Allowed, Api, Cache, Filter, Reply, Request, Site};
@@ -6,7 +6,7 @@ use registry::model::{Key, Node, Service, Value};
 use registry::{Config, Registry};
 use std::collections::BTreeMap;
 
-/// An expression on instances. One that is refused names a place in it.
+/// A filter expression on instances. A parse error must name a position within the expression.
 pub(crate) fn filter(data: &[u8]) {
     let Ok(text) = std::str::from_utf8(data) else { return };
     if let Err(wrong) = Filter::of_instances(text) {
@@ -14,8 +14,8 @@ pub(crate) fn filter(data: &[u8]) {
     }
 }
 
-/// A request to an agent that has a service: method and address in the first line, then the body.
-/// What is asked twice has the same answer, and a write that is refused commands nothing.
+/// A request to an agent that has one service: the method and target in the first line, then the
+/// body. A repeated GET must give the same response, and a rejected write must have no effect.
 pub(crate) fn request(data: &[u8]) {
     let end = data.iter().position(|byte| *byte == b'\n').unwrap_or(data.len());
     let (line, body) = (&data[..end], data.get(end + 1..).unwrap_or_default());

@@ -1,11 +1,11 @@
-//! What may come to a member of a group from the network.
+//! The datagrams that a member of a group can receive from the network.
 
 use base::NodeId;
 use keyring::{Guard, KEY, Keyring, Start};
 use std::collections::BTreeSet;
 
-/// A member opens one datagram after the other. Each begins with a byte that says what it is and
-/// one with its length. It may refuse them, but must not fall over, or open one twice.
+/// A member receives a sequence of datagrams, each prefixed with a kind byte and a length byte. It
+/// may reject them, but must not panic or accept a datagram twice.
 pub(crate) fn sealed(mut data: &[u8]) {
     let start = |id| Start { incarnation: 2, salt: id };
     let member =
@@ -23,7 +23,7 @@ pub(crate) fn sealed(mut data: &[u8]) {
             _ => {
                 plain.seal(&[body], &mut datagram);
                 if what & 3 == 3 {
-                    // A header that says something else, and a checksum that agrees.
+                    // Corrupt the header, and recompute the checksum.
                     let end = datagram.len() - 4;
                     let header = datagram[8..end].iter_mut().zip(body);
                     header.for_each(|(byte, other)| *byte ^= other);

@@ -5,8 +5,8 @@ use dns::{NameServer, Settings, Transport};
 use registry::model::{Key, Node, Service, Value};
 use registry::{Config, Input, Registry};
 
-/// The bytes as a message, in a datagram and on a connection. What comes back is a well-formed answer
-/// to it, and is not answered itself.
+/// Uses the bytes as a DNS message over UDP and TCP. Any response must be well-formed, must match
+/// the query, and must not itself get a response.
 pub(crate) fn query(data: &[u8]) {
     let mut registry = registry();
     let settings = Settings { alternative: Some("example.com".into()), ..Settings::new("dc1") };
@@ -20,7 +20,7 @@ pub(crate) fn query(data: &[u8]) {
     }
 }
 
-/// Where the last record of a message ends.
+/// The offset at which the last record of a message ends.
 fn records(message: &[u8]) -> Option<usize> {
     let number =
         |at: usize| Some(usize::from(*message.get(at)?) << 8 | usize::from(*message.get(at + 1)?));
@@ -43,8 +43,8 @@ fn records(message: &[u8]) -> Option<usize> {
     Some(at)
 }
 
-/// Two hosts with what names can stand for: addresses of both kinds, other names, tags, and texts
-/// that no name has.
+/// A registry of two nodes that covers what a DNS name can resolve to: IPv4 and IPv6 addresses,
+/// other names, tags, and strings that are not valid in a name.
 fn registry() -> Registry {
     let mut registry = Registry::new(Config::new("a", 1), Time::ZERO, Rng::new(1));
     registry.handle(Time::from_millis(10_000), Input::TimerExpired, &mut Vec::new());

@@ -1,7 +1,6 @@
-//! Files of a data directory: bytes as they are, and files whose seals are good but whose
-//! contents are anything.
+//! The files of a data directory: raw bytes, and files with valid checksums but arbitrary contents.
 //!
-//! What can be recovered is a tree, and is the same tree when it is recovered again.
+//! A successful recovery must yield a valid tree, and a second recovery must yield the same tree.
 
 use crate::trees::{self, CONFIG};
 use crate::txns::{Chunk, Chunks};
@@ -20,13 +19,13 @@ use wire::{Acl, NodeRecord, SnapshotHeader, StatPersisted, TxnHeader};
 
 const DIR: &str = "/data/version-2";
 
-/// A log file.
+/// Uses the bytes as a log file.
 pub(crate) fn log(data: &[u8]) {
     read_log(data);
 }
 
-/// A log file of good records: each piece of the input is a payload; its zxid is put in order
-/// unless a mark says that the next one is to stay.
+/// A log file of records with valid checksums. Each chunk of the input is a payload. Its zxid is
+/// rewritten to be in order, unless a preceding mark says to keep it.
 pub(crate) fn log_records(data: &[u8]) {
     let mut file = Vec::new();
     SnapshotHeader::LOG.encode(&mut file);
@@ -77,17 +76,17 @@ fn read_log(file: &[u8]) {
     recover(&disk);
 }
 
-/// A snapshot file.
+/// Uses the bytes as an uncompressed snapshot file.
 pub(crate) fn snapshot_plain(data: &[u8]) {
     snapshot(data, "snapshot.5", Compression::None);
 }
 
-/// A snapshot file that was compressed with gzip.
+/// Uses the bytes as a gzip-compressed snapshot file.
 pub(crate) fn snapshot_gzip(data: &[u8]) {
     snapshot(data, "snapshot.5.gz", Compression::Gzip);
 }
 
-/// A snapshot file that was compressed with snappy.
+/// Uses the bytes as a snappy-compressed snapshot file.
 pub(crate) fn snapshot_snappy(data: &[u8]) {
     snapshot(data, "snapshot.5.snappy", Compression::Snappy);
 }
@@ -109,7 +108,7 @@ fn snapshot(data: &[u8], name: &str, compression: Compression) {
                 SnapshotItem::End(_) => {}
             }
         }
-        // A file without its seal is not to be believed, but must do no harm either.
+        // A file without a valid checksum cannot be trusted, but must do no harm either.
         if let Ok(tree) = builder.finish(Zxid(5)) {
             trees::check(&tree);
         }
@@ -117,8 +116,8 @@ fn snapshot(data: &[u8], name: &str, compression: Compression) {
     recover(&disk);
 }
 
-/// A snapshot of sessions, lists and nodes that the input says, written and read back: plain and
-/// compressed both ways.
+/// Writes a snapshot with a session, an ACL and the nodes that the input describes, and reads it
+/// back: uncompressed, with gzip and with snappy.
 pub(crate) fn snapshot_nodes(data: &[u8]) {
     let nodes: Vec<NodeRecord<'_>> = Chunks(data).filter_map(node).collect();
     for (compression, name) in [
@@ -170,7 +169,8 @@ fn write(
     Ok(())
 }
 
-/// A node: the length of its path, which also decides its list and owner, the path, the data.
+/// Decodes a node: a byte with the length of its path, which also selects its ACL and owner, then
+/// the path, then the data.
 fn node(chunk: Chunk<'_>) -> Option<NodeRecord<'_>> {
     let Chunk::Bytes(bytes) = chunk else { return None };
     let (size, rest) = bytes.split_first()?;
@@ -183,7 +183,7 @@ fn node(chunk: Chunk<'_>) -> Option<NodeRecord<'_>> {
         _ => 0,
     };
     let stat = StatPersisted { ephemeral_owner: owner, ..StatPersisted::default() };
-    // The end of the nodes is marked by this path.
+    // The path "/" marks the end of the nodes in a snapshot.
     let path = if path == "/" { Cow::Borrowed("") } else { path };
     let data = (*size != 1).then_some(data);
     Some(NodeRecord { path, data, acl_id: i64::from(size % 3) - 1, stat })
@@ -207,7 +207,7 @@ pub(crate) fn numbers(data: &[u8]) {
     assert_eq!(storage::load_epochs(&disk, dir, Zxid(0)).ok(), Some(epochs));
 }
 
-/// Recovers what is on the disk, twice.
+/// Recovers from the disk twice, and compares the results.
 fn recover(disk: &SimulatedDisk) {
     let dirs = Dirs::single("/data");
     let read = ReadOptions { refuse_gaps: false, ..ReadOptions::default() };
@@ -229,7 +229,7 @@ fn in_dir(name: &str) -> PathBuf {
     Path::new(DIR).join(name)
 }
 
-/// Where a transaction's header has its zxid.
+/// The offset of the zxid in a transaction header.
 const ZXID_OFFSET: usize = 12;
 /// Ends every record of a log.
 const RECORD_END: u8 = b'B';

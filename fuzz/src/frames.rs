@@ -1,15 +1,16 @@
-//! Frames of client streams: how the bytes arrive makes no difference to what is cut.
+//! The framing of client streams: the frames must not depend on how the bytes arrive.
 
 use keeper::{Frame, FrameError, Frames};
 
 const PAYLOAD_SIZE_MAX: usize = 4096;
 
-/// Cuts the stream whole and then byte by byte; both must agree.
+/// Splits the stream into frames, once as a whole and once byte by byte. Both results must agree.
 pub(crate) fn frames(data: &[u8]) {
     assert_eq!(cut(data, data.len().max(1)), cut(data, 1));
 }
 
-/// The payloads, and what ended the stream. `step` is how many bytes arrive at a time.
+/// The payloads, and the result that ended the stream. `step` is the number of bytes that arrive at
+/// a time.
 fn cut(stream: &[u8], step: usize) -> (Vec<Vec<u8>>, Result<Frame, FrameError>) {
     let mut frames = Frames::new(PAYLOAD_SIZE_MAX);
     let (mut payloads, mut start, mut arrived) = (Vec::new(), 0, 0);

@@ -1,4 +1,4 @@
-//! What a member of the gossip hears.
+//! The messages that a gossip member receives.
 
 use base::{Machine, Rng, Time};
 use bytes::Bytes;
@@ -6,9 +6,8 @@ use std::net::SocketAddr;
 use std::time::Duration;
 use swim::{CallId, Config, DATAGRAM_MAX, Input, Output, Record, SEAL_MAX, State, Swim};
 
-/// A member that hears one piece after the other, each behind a byte that says what it is and one
-/// with its length. It may drop them, but must not fall over, take itself for dead, or send too much
-/// at once.
+/// A member receives a sequence of messages, each prefixed with a kind byte and a length byte. It
+/// may drop them, but must not panic, consider itself dead, or send an oversized datagram.
 pub(crate) fn member(mut data: &[u8]) {
     let address = |last: u8| SocketAddr::from(([10, 0, 0, last], 7946));
     let (name, meta) = ("one".into(), Bytes::new());

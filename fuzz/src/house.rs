@@ -1,9 +1,9 @@
-//! A keeper, a tree and connections whose clients check what they get.
+//! A harness with a keeper, a tree, and connections whose clients check what they receive.
 //!
-//! Invariants that every step keeps: replies come in request order, each request once; their
-//! zxids never go back; a transaction's digest is the tree's. [`House::settle`] checks the rest:
-//! nothing stays unanswered, no ephemeral node outlives its session, and the tree is the same
-//! after a snapshot of it.
+//! Every step checks these invariants: each request gets one reply, in request order; the zxids of
+//! replies never decrease; a transaction's digest matches the tree's. [`House::settle`] checks the
+//! rest: no request stays unanswered, no ephemeral node outlives its session, and a snapshot
+//! restores the same tree.
 
 use crate::trees::{self, Fuzzy};
 use base::{ConnectionId, SessionId, Time, WallTime};
@@ -19,7 +19,7 @@ use trace::Event;
 use tree::Tree;
 use wire::{ConnectRequest, ConnectResponse, OpCode, PASSWORD_SIZE, ReplyHeader, TxnRecord, xid};
 
-/// Clients of a house; a slot's client is replaced when it connects again.
+/// The number of client slots. A slot's client is replaced when it reconnects.
 pub(crate) const SLOTS: u8 = 4;
 
 pub(crate) struct House {
@@ -32,18 +32,19 @@ pub(crate) struct House {
     inbox: Submissions,
     order: VecDeque<Proposal>,
     events: Vec<Event>,
-    /// A snapshot under way, and what was delivered since it began.
+    /// A snapshot in progress, and the transactions delivered since it began.
     snapshot: Option<(Fuzzy, Vec<Proposal>)>,
 }
 
-/// A connection and what its client waits for.
+/// A connection, and the replies that its client expects.
 struct Client {
     connection: Connection,
-    /// The xids of the requests that are to be answered, oldest first.
+    /// The xids of the pending requests, oldest first.
     asked: VecDeque<i32>,
-    /// Whether the answer to the handshake has come.
+    /// Whether the handshake response has arrived.
     greeted: bool,
-    /// Whether replies can be told from events: no request had an event's xid.
+    /// Whether replies can be distinguished from events, because no request has used the xid of
+    /// events.
     is_plain: bool,
     zxid: i64,
     session: SessionId,
@@ -80,7 +81,7 @@ impl Client {
         }
     }
 
-    /// Takes what was sent and checks it.
+    /// Takes the connection's output and checks it.
     fn take(&mut self) {
         let mut bytes = Vec::new();
         self.connection.take_output(&mut bytes);
@@ -123,7 +124,7 @@ impl Client {
 }
 
 impl House {
-    /// Over a tree, with no client connected.
+    /// Creates a harness over a tree, with no client connected.
     pub(crate) fn new(tree: Tree, change: impl FnOnce(&mut Config)) -> House {
         let mut config = Config::standalone();
         config.owners = trees::OWNERS;
@@ -148,7 +149,7 @@ impl House {
         }
     }
 
-    /// A client opens a session and has it.
+    /// A client opens a session, and receives the response.
     pub(crate) fn open(&mut self, slot: u8) {
         self.connect(slot, SessionId::NONE, [0; PASSWORD_SIZE]);
         self.prepare();
@@ -156,7 +157,7 @@ impl House {
         self.take(slot);
     }
 
-    /// A client asks for a session over a connection that was only just accepted.
+    /// A client sends a connect request on a newly accepted connection.
     fn connect(&mut self, slot: u8, session: SessionId, password: [u8; PASSWORD_SIZE]) {
         let mut frame = Vec::new();
         ConnectRequest {
@@ -171,7 +172,7 @@ impl House {
         self.send(slot, &frame);
     }
 
-    /// The client's connection is lost; it comes back on another with nothing sent.
+    /// Drops the client's connection, and gives it a new one on which nothing has been sent.
     pub(crate) fn drop_connection(&mut self, slot: u8) {
         let slot = usize::from(slot % SLOTS);
         let client = &self.clients[slot];
@@ -190,7 +191,7 @@ impl House {
         self.clients[slot].password = password;
     }
 
-    /// The client connects anew and asks for the session that it had.
+    /// The client reconnects and resumes its session.
     pub(crate) fn reconnect(&mut self, slot: u8) {
         self.drop_connection(slot);
         let client = &self.clients[usize::from(slot % SLOTS)];
@@ -198,7 +199,7 @@ impl House {
         self.connect(slot, session, password);
     }
 
-    /// A client asks for the session of another.
+    /// A client requests the session of another client.
     pub(crate) fn steal(&mut self, slot: u8, from: u8) {
         let client = &self.clients[usize::from(from % SLOTS)];
         let (session, password) = (client.session, client.password);
@@ -206,7 +207,7 @@ impl House {
         self.connect(slot, session, password);
     }
 
-    /// A frame arrives, if the connection takes any.
+    /// Delivers a frame, if the connection accepts more input.
     pub(crate) fn send(&mut self, slot: u8, frame: &[u8]) {
         let slot = usize::from(slot % SLOTS);
         let client = &mut self.clients[slot];
@@ -233,7 +234,7 @@ impl House {
         client.connection.receive(frame, &mut desk);
     }
 
-    /// The client takes its output, and the reads that waited for that go on.
+    /// The client takes its output, which resumes the reads that were blocked by backpressure.
     pub(crate) fn take(&mut self, slot: u8) {
         let client = &mut self.clients[usize::from(slot % SLOTS)];
         client.take();
@@ -248,7 +249,7 @@ impl House {
         client.take();
     }
 
-    /// The member prepares what was submitted.
+    /// The member prepares the submitted requests.
     pub(crate) fn prepare(&mut self) {
         let mut out = Outgoing::default();
         let wall = self.wall();
@@ -258,7 +259,7 @@ impl House {
         self.in_section(|keeper, section| keeper.answer_ready(section));
     }
 
-    /// So many transactions come out of the order.
+    /// Commits and applies up to `count` transactions.
     pub(crate) fn deliver(&mut self, count: usize) {
         for _ in 0..count {
             let Some(proposal) = self.order.pop_front() else { return };
@@ -274,7 +275,7 @@ impl House {
         }
     }
 
-    /// Time passes; the member looks for what has had its time.
+    /// Advances the clock, and lets the member run its expiry.
     pub(crate) fn wait(&mut self, time: Duration) {
         self.now += time;
         let mut out = Outgoing::default();
@@ -284,26 +285,26 @@ impl House {
         self.order.extend(out.proposals);
     }
 
-    /// The disk fails: what is under way is never known, and nothing more is taken.
+    /// The disk fails: transactions in flight are lost, and no further writes are accepted.
     pub(crate) fn fail_disk(&mut self) {
         self.order.clear();
         self.keeper.become_silent();
         self.in_section(|keeper, section| keeper.answer_ready(section));
     }
 
-    /// A snapshot begins, in place of one that is under way.
+    /// Begins a snapshot, replacing any snapshot in progress.
     pub(crate) fn begin_snapshot(&mut self) {
         self.snapshot = Some((Fuzzy::begin(&self.tree), Vec::new()));
     }
 
-    /// It lists so many nodes.
+    /// Advances the snapshot by this many nodes.
     pub(crate) fn walk_snapshot(&mut self, nodes: usize) {
         if let Some((snapshot, _)) = &mut self.snapshot {
             snapshot.step(&self.tree, nodes);
         }
     }
 
-    /// Ends the snapshot; with the log since it began it must give the tree.
+    /// Ends the snapshot. Replaying the log since its start must reproduce the tree.
     fn check_snapshot(&mut self) {
         let Some((snapshot, log)) = self.snapshot.take() else { return };
         let mut restored = snapshot.finish(&self.tree);
@@ -314,7 +315,7 @@ impl House {
         trees::same(&self.tree, &restored);
     }
 
-    /// Lets everything come to its end, and checks what then holds.
+    /// Runs until all requests are complete, and checks the final invariants.
     pub(crate) fn settle(mut self) {
         let is_busy = |house: &House| {
             let waits = |c: &Client| c.connection.outstanding() > 0 && !c.connection.is_closed();
@@ -360,8 +361,8 @@ impl House {
 }
 
 impl Client {
-    /// The one reply to a request that is answered at arrival, past whatever waits; the output was
-    /// empty before. One that cannot be read ends the connection without a word.
+    /// Takes the single reply to a request that is answered on arrival, ahead of pending requests.
+    /// The output was empty before. A malformed request closes the connection without a reply.
     fn take_immediate(&mut self, xid: i32) {
         let mut bytes = Vec::new();
         self.connection.take_output(&mut bytes);
@@ -376,8 +377,8 @@ impl Client {
     }
 }
 
-/// The xid that the answer to a frame will have and whether it comes at once; `None` if the
-/// frame is no request.
+/// The xid of the reply to a frame, and whether the reply is immediate; `None` if the frame is not
+/// a request.
 fn expected(frame: &[u8]) -> Option<(i32, bool)> {
     let header = wire::RequestHeader::decode(&mut Reader::new(frame)).ok()?;
     Some(match OpCode::from_number(header.op) {
@@ -395,5 +396,6 @@ fn expected(frame: &[u8]) -> Option<(i32, bool)> {
     })
 }
 
-/// Each round answers at least a gate's worth of each client's requests.
+/// The limit on rounds in [`House::settle`]. Each round answers at least one batch of each client's
+/// requests.
 const SETTLE_ROUNDS_MAX: u32 = 10_000;

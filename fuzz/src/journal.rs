@@ -1,7 +1,7 @@
-//! Segments of a journal: bytes as they are, and records whose seals are good but whose contents
-//! are anything.
+//! Journal segments: raw bytes, and records with valid checksums but arbitrary contents.
 //!
-//! What can be recovered can be read to its end, and is the same when it is recovered again.
+//! A recovered journal must be readable to its end, and a second recovery must yield the same
+//! contents.
 
 use crate::txns::{Chunk, Chunks};
 use base::{NodeId, Zxid};
@@ -11,13 +11,13 @@ use storage::simulated::SimulatedDisk;
 
 const DIR: &str = "/data/journal";
 
-/// The first segment of a journal.
+/// Uses the bytes as the first segment of a journal.
 pub(crate) fn segment(data: &[u8]) {
     recover(data, *b"a cluster of one", NodeId(7));
 }
 
-/// A segment whose records are sealed and chained: each piece is a kind and a payload. A mark puts
-/// as many bytes between two records that are none.
+/// A segment whose records have valid, chained checksums. Each chunk is a kind and a payload. A
+/// mark inserts that many garbage bytes between two records.
 pub(crate) fn records(data: &[u8]) {
     let mut file = header();
     let salt = crc32c::crc32c_append(crc32c::crc32c(&file[..12]), &file[16..]);
@@ -45,7 +45,7 @@ pub(crate) fn records(data: &[u8]) {
     recover(&file, [0; 16], NodeId(0));
 }
 
-/// That of the first segment of a new journal, without its checksum.
+/// The header of the first segment of a new journal, without its checksum.
 fn header() -> Vec<u8> {
     let mut header = vec![0; HEADER_SIZE];
     header[..8].copy_from_slice(&storage::journal::MAGIC);
@@ -73,7 +73,7 @@ fn recover(segment: &[u8], cluster: [u8; 16], member: NodeId) {
     assert_eq!(first, contents(second.journal));
 }
 
-/// What is kept, the first and the next place, and a checksum of all entries.
+/// The journal's [`Kept`] state, its first and next zxid, and a checksum of all entries.
 fn contents(mut journal: Journal<SimulatedDisk>) -> (Kept, Zxid, Zxid, u32) {
     let (kept, first, next) = (journal.kept().clone(), journal.first(), journal.next());
     let entries = journal.entries(first).expect("the disk is good");
@@ -88,5 +88,5 @@ fn contents(mut journal: Journal<SimulatedDisk>) -> (Kept, Zxid, Zxid, u32) {
     (kept, first, next, checksum)
 }
 
-/// Bytes of a segment's header.
+/// The size of a segment header, in bytes.
 const HEADER_SIZE: usize = 80;

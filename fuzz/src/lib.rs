@@ -1,10 +1,10 @@
 //! Fuzz targets for every decoder, as plain functions over bytes.
 //!
-//! Each function takes any bytes at all and panics if the code under it breaks a promise: what is
-//! decoded encodes to the same value, what is refused changes nothing, replies come in order, a
-//! tree is the same after a snapshot. [`TARGETS`] lists them; `fuzz_targets/` makes a libFuzzer
-//! binary of each, and `tests/corpora` runs the seeds of `corpus/` and mutations of them under
-//! `cargo test`, and measures that no decoder allocates what only a length field claims.
+//! Each function takes arbitrary bytes, and panics if the code under test violates a property:
+//! decoded values round-trip, rejected input changes nothing, replies arrive in order, a snapshot
+//! restores the same tree. [`TARGETS`] lists the functions, and `fuzz_targets/` has a libFuzzer
+//! binary for each. `tests/corpora` runs the seeds in `corpus/` and mutations of them under `cargo
+//! test`, and checks that no decoder allocates memory just because a length field claims it.
 
 mod access;
 mod bridges;
@@ -36,15 +36,15 @@ mod words;
 /// A function over bytes, and the memory that it may use.
 #[derive(Clone, Copy, Debug)]
 pub struct Target {
-    /// Its name: that of its corpus and of its binary.
+    /// The name of the target, its corpus and its binary.
     pub name: &'static str,
-    /// The function. Panics if a promise is broken.
+    /// The function. Panics if a property is violated.
     pub run: fn(&[u8]),
-    /// Memory that it may use whatever the input, in bytes.
+    /// The memory that it may use regardless of the input, in bytes.
     pub memory_base: usize,
-    /// Bytes of memory that each byte of input may cost beyond that.
+    /// The additional memory that it may use for each byte of input, in bytes.
     pub memory_per_byte: usize,
-    /// How many mutations of its corpus the gate runs.
+    /// The number of mutations of its corpus that the gate runs.
     pub mutations: u32,
 }
 
@@ -56,10 +56,11 @@ const fn heavy(name: &'static str, run: fn(&[u8]), base: usize, per_byte: usize)
     Target { name, run, memory_base: base, memory_per_byte: per_byte, mutations: 2_000 }
 }
 
-/// All targets. The bounds of the heavy ones: files are read through windows of a mebibyte; a
-/// byte of gzip stands for up to 1032 bytes and one of snappy for 22, each of which a window, a
-/// tree and its copy may hold; a few bytes of a step can make a request with a kilobyte of data
-/// or ask for a whole tree in return.
+/// All targets. The heavy ones have higher memory limits for these reasons:
+/// - Files are read through 1 MiB windows.
+/// - One byte of gzip expands to up to 1032 bytes, and one byte of snappy to 22. A window, a tree
+///   and its copy may each hold the result.
+/// - A few bytes of a step can create a request with a kilobyte of data, or request a whole tree.
 pub const TARGETS: &[Target] = &[
     target("frames", frames::frames),
     target("connect", records::connect),
@@ -118,10 +119,10 @@ pub const TARGETS: &[Target] = &[
     heavy("consul_request", consul::request, 16 << 20, 1024),
 ];
 
-/// Runs the target of that name.
+/// Runs the target with this name.
 ///
 /// # Panics
-/// If there is none, or a promise is broken.
+/// If no such target exists, or a property is violated.
 pub fn run(name: &str, data: &[u8]) {
     let target = TARGETS.iter().find(|target| target.name == name);
     (target.expect("the table has every binary's target").run)(data);

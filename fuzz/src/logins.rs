@@ -1,5 +1,5 @@
-//! Logins: no token that is made without the password logs in, whatever the pieces in which it
-//! comes; and the file with the passwords never makes the server fail.
+//! SASL authentication: no token made without the password may authenticate, however it is split
+//! into pieces, and no JAAS file may crash the server.
 
 use sasl::members::{Accepting, Dialling, Next, NoLogin};
 use sasl::{Acceptor, Accounts, Answer, BETWEEN_SERVERS, Client, Initiator, Jaas, Password, Reply};
@@ -12,7 +12,7 @@ fn client() -> Client {
     Client::new(BETWEEN_SERVERS, "a", Password::new("b"), [1; 16])
 }
 
-/// The bytes as each token of each side, and as packets between members.
+/// Uses the bytes as each token of each side, and as packets between members.
 pub(crate) fn tokens(data: &[u8]) {
     let (mut login, mut client) = (accounts().begin(1), client());
     assert!(!matches!(login.step(data), Ok(Answer::Accepted(_))));
@@ -25,7 +25,7 @@ pub(crate) fn tokens(data: &[u8]) {
     packets(data);
 }
 
-/// What a side does must not depend on how the bytes are cut.
+/// The behaviour of each side must not depend on how the bytes are split.
 fn packets(data: &[u8]) {
     let (start, end) = data.split_at(data.len() / 2);
     for required in [true, false] {
@@ -43,7 +43,8 @@ fn packets(data: &[u8]) {
     assert_eq!(all, None, "the other side does not know the password");
 }
 
-/// Gives the pieces to a side; what comes after the login, if it lets the other one through.
+/// Feeds the pieces to one side. If that side accepts its peer, returns the bytes that follow the
+/// authentication exchange.
 fn run(
     step: &mut dyn FnMut(&mut Vec<u8>) -> Result<Next, NoLogin>,
     pieces: &[&[u8]],
@@ -67,7 +68,7 @@ fn run(
     None
 }
 
-/// The bytes as a JAAS file.
+/// Parses the bytes as a JAAS file.
 pub(crate) fn jaas(data: &[u8]) {
     let text = String::from_utf8_lossy(data);
     match Jaas::parse(&text) {

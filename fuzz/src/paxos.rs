@@ -1,5 +1,4 @@
-//! What the members of a Paxos ensemble say to each other: as bytes, and to a member that goes on
-//! with whatever it hears.
+//! The messages between Paxos members: as bytes to decode, and as input to a running member.
 
 use base::{Lsn, Machine, NodeId, Rng, Time};
 use broadcast::{Input, LinkId, Output, Proposal, ReadLevel, View};
@@ -9,7 +8,7 @@ use paxos::{Config, Configuration, Durable, Limits, PEERS, Paxos};
 use replication::frames::{frame, put_words};
 use std::time::Duration;
 
-/// A message or a record of the decision of one value, with its seal and without.
+/// A message or record of single-decree Paxos, with and without a valid checksum.
 pub(crate) fn synod(data: &[u8]) {
     let mut sealed = Vec::new();
     frame(&mut sealed, |out| out.extend_from_slice(data));
@@ -22,8 +21,9 @@ pub(crate) fn synod(data: &[u8]) {
     }
 }
 
-/// A member of three that hears one body of a message after the other, each behind a byte that says
-/// who speaks and where, and one with its length. It may refuse them, but must not fall over.
+/// One of three members receives a sequence of message bodies. Each is prefixed with a byte that
+/// selects the sender and the link, and a length byte. The member may reject them, but must not
+/// panic.
 pub(crate) fn member(mut data: &[u8]) {
     let mut member = Member::new();
     while let Some(([what, len], rest)) = data.split_first_chunk() {
@@ -33,12 +33,13 @@ pub(crate) fn member(mut data: &[u8]) {
     }
 }
 
-/// Member 1, with a host for which everything works at once.
+/// Member 1, with a host whose operations all succeed immediately.
 struct Member {
     engine: Paxos,
     now: Time,
     durable: Lsn,
-    /// The connections that 2 and 3 have dialled, and those on which they were dialled.
+    /// The links that members 2 and 3 have dialled. `answers` has the links that this member has
+    /// dialled to them.
     asks: [Option<LinkId>; 2],
     answers: [Option<LinkId>; 2],
     links: u64,
@@ -89,7 +90,7 @@ impl Member {
         }
     }
 
-    /// A peer connects, and greets.
+    /// A peer connects and sends its greeting.
     fn dialled_by(&mut self, peer: usize) -> LinkId {
         self.links += 1;
         let link = LinkId::accepted(self.links);
@@ -107,14 +108,14 @@ impl Member {
         });
     }
 
-    /// A message arrives, with a good checksum.
+    /// Delivers a message with a valid checksum.
     fn hear(&mut self, link: LinkId, put: impl FnOnce(&mut Vec<u8>)) {
         let mut bytes = Vec::new();
         frame(&mut bytes, put);
         self.give(Input::Received { link, bytes: bytes.into() });
     }
 
-    /// Gives the engine a fact, and performs all that follows.
+    /// Gives the engine an input, and performs all resulting outputs.
     fn give(&mut self, input: Input) {
         let mut out = Vec::new();
         self.engine.handle(self.now, input, &mut out);

@@ -1,5 +1,6 @@
-//! What members say to each other: where a piece ends is told the same however it arrives, and
-//! what decodes encodes to the same bytes or, where bytes have several forms, to the same value.
+//! The quorum protocol between members. Packet boundaries must not depend on how the bytes arrive.
+//! A decoded value must encode to the same bytes or, if it has several encodings, to bytes that
+//! decode to the same value.
 
 use jute::{Decode, Encode, Reader};
 use wire::quorum::{
@@ -7,7 +8,7 @@ use wire::quorum::{
     OpeningForm, OrderedRequest, Packet, Revalidate, RevalidateReply, Rules, Touches,
 };
 
-/// Longest packet that is taken, in bytes.
+/// The maximum accepted packet size, in bytes.
 const PACKET_SIZE_MAX: usize = 4096;
 
 /// A stream of packets.
@@ -32,7 +33,7 @@ pub(crate) fn packets(mut stream: &[u8]) {
     data(Some(stream));
 }
 
-/// The bytes as each kind of data.
+/// Decodes the bytes as each kind of packet payload.
 fn data(bytes: Option<&[u8]>) {
     quorum::decode_leader_info(bytes).ok();
     if let Ok(epoch) = quorum::decode_epoch_ack(bytes) {
@@ -55,7 +56,7 @@ fn data(bytes: Option<&[u8]>) {
     }
 }
 
-/// What decodes encodes to the bytes that it came from.
+/// Checks that a decoded value encodes to the original bytes.
 fn same<'a, T: Decode<'a> + Encode>(bytes: &'a [u8]) {
     let mut reader = Reader::new(bytes);
     if let Ok(value) = T::decode(&mut reader) {
@@ -69,7 +70,7 @@ fn encoded(value: &impl Encode) -> Vec<u8> {
     bytes
 }
 
-/// A request of an order of requests.
+/// An [`OrderedRequest`], which must round-trip.
 pub(crate) fn ordered(data: &[u8]) {
     let Ok((request, ids)) = OrderedRequest::decode(data) else { return };
     let (owned, mut again) = (ids.to_vec(), Vec::new());
@@ -112,12 +113,13 @@ fn notification(message: &[u8]) {
     quorum::put_notification(&mut bytes, &vote);
     let again = Notification::decode(&bytes[4..]).expect("just written");
     let config = if vote.version > 1 { Some(vote.config.unwrap_or_default()) } else { None };
-    // The form without a configuration has a version that does not count.
+    // In the form without a configuration, the version is ignored.
     let version = if vote.version > 1 { vote.version } else { 0 };
     assert_eq!(again, Notification { config, version, ..vote });
 }
 
-/// Lines of which the first says who joins and the second who leaves; the rest is a configuration.
+/// The first line lists the joining servers, the second the leaving servers, and the rest is a
+/// configuration.
 pub(crate) fn membership(data: &[u8]) {
     let text = String::from_utf8_lossy(data);
     let (joining, rest) = text.split_once('\n').unwrap_or(("", &text));

@@ -1,4 +1,4 @@
-//! The records of client sockets: what decodes must encode to something that decodes the same.
+//! The records of the client protocol: every decoded value must round-trip.
 
 use jute::{Decode, Encode, Error, Reader};
 use wire::{
@@ -21,13 +21,13 @@ macro_rules! round_trip {
     };
 }
 
-/// Connect requests and their answers.
+/// Connect requests and their responses.
 pub(crate) fn connect(data: &[u8]) {
     round_trip!(data, ConnectRequest::decode, ConnectRequest::encode);
     round_trip!(data, ConnectResponse::decode, ConnectResponse::encode);
 }
 
-/// Every request's body over the same bytes, by itself and with the header before it.
+/// Decodes the same bytes as every kind of request body, with and without a preceding header.
 pub(crate) fn requests(data: &[u8]) {
     for data in [data, data.get(8..).unwrap_or_default()] {
         round_trip!(data, CreateRequest::decode, CreateRequest::encode);
@@ -59,7 +59,7 @@ pub(crate) fn requests(data: &[u8]) {
     round_trip!(data, RequestHeader::decode, RequestHeader::encode);
 }
 
-/// What a server sends: headers and stats.
+/// The records that a server sends: headers and stats.
 pub(crate) fn replies(data: &[u8]) {
     round_trip!(data, ReplyHeader::decode, ReplyHeader::encode);
     round_trip!(data, Stat::decode, Stat::encode);
@@ -81,7 +81,7 @@ fn multi(data: &[u8]) {
     }
 }
 
-/// A path that is allowed has a parent that is allowed, and the two make it up.
+/// A valid path must have a valid parent, and must equal its parent joined with its name.
 fn paths(data: &[u8]) {
     let text = String::from_utf8_lossy(data);
     if wire::validate_path(&text).is_err() || text == "/" {

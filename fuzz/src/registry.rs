@@ -1,5 +1,5 @@
-//! What agents tell each other of services: to a registry that answers callers all the time, and as
-//! the file of its last state.
+//! The service data that agents exchange: as messages to a registry that is queried throughout, and
+//! as its saved state file.
 
 use base::{Machine, Rng, Time, WallTime};
 use bytes::Bytes;
@@ -8,8 +8,7 @@ use registry::{Config, Input, Output, Presence, Registry, State};
 use std::time::Duration;
 use swim::CallId;
 
-/// An agent that hears one message after the other, each behind a byte that says what it is, and two
-/// with its length.
+/// An agent receives a sequence of messages, each prefixed with a kind byte and two length bytes.
 pub(crate) fn agent(mut data: &[u8]) {
     let mut config = Config::new("a", 1000);
     config.answer_max_bytes = 4096;
@@ -41,7 +40,7 @@ impl Agent {
             0 | 1 => self.give(Input::Heard(bytes)),
             2 => self.give(Input::Asked { call: CallId(0), bytes }),
             3 => {
-                // Without a difference there would be no question that this could answer.
+                // Report a different hash first, so that the agent sends a request to respond to.
                 self.give(Input::Knows { name, hash: u64::from(what) });
                 if let Some(call) = self.calls.pop() {
                     let answer = (what & 16 == 0).then_some(bytes);
@@ -92,7 +91,7 @@ impl Agent {
         }
     }
 
-    /// All answers can be given, and a saved state is the same one again.
+    /// Checks that all queries succeed, and that the saved state round-trips.
     fn check(&mut self) {
         let (_, names) = self.registry.services();
         for name in names.keys() {
@@ -113,7 +112,7 @@ impl Agent {
     }
 }
 
-/// A saved state, as it is and behind a good seal.
+/// A saved state, as raw bytes and wrapped with a valid checksum.
 pub(crate) fn state(data: &[u8]) {
     let mut sealed = b"QREG\x01\0\0\0\0\0\0\0\x01".to_vec();
     sealed.extend_from_slice(&(data.len() as u64).to_be_bytes());

@@ -1,10 +1,10 @@
-//! Well-formed requests drawn from few paths, so that they meet each other.
+//! Well-formed requests over a small set of paths, so that they interact.
 
 use arbitrary::Arbitrary;
 use jute::{Encode, Writer, put_buffer, put_int, put_long, put_string};
 use wire::{Acl, Id, MULTI_END, MultiHeader, OpCode, perms};
 
-/// What happens next.
+/// One step of a fuzzed scenario.
 #[derive(Arbitrary, Debug)]
 pub(crate) enum Step {
     Ask(u8, Request),
@@ -28,7 +28,7 @@ pub(crate) enum Request {
     MultiRead(Vec<(Op, Part)>),
 }
 
-/// What of it.
+/// The operation of a request.
 #[derive(Arbitrary, Clone, Copy, Debug)]
 pub(crate) enum Op {
     Create,
@@ -60,7 +60,7 @@ pub(crate) enum Op {
     Sasl,
 }
 
-/// What with. Each operation takes what it needs.
+/// The arguments of an operation. Each operation uses the fields that it needs.
 #[derive(Arbitrary, Clone, Copy, Debug, Default)]
 pub(crate) struct Part {
     path: u8,
@@ -70,7 +70,7 @@ pub(crate) struct Part {
 }
 
 impl Request {
-    /// The frame of it.
+    /// Encodes the request as a frame.
     pub(crate) fn frame(&self, xid: i32) -> Vec<u8> {
         let mut out = Vec::new();
         match self {
@@ -238,7 +238,7 @@ impl Part {
     }
 }
 
-/// Paths that hold each other, that get numbers, that quotas are about, and bad ones.
+/// Nested paths, sequential paths, paths with quotas, and invalid paths.
 const PATHS: [&str; 22] = [
     "/",
     "/a",

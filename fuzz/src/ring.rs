@@ -1,13 +1,13 @@
-//! What the members of a ring say to each other, as a member hears it that goes on with whatever comes.
+//! The messages between the members of a Totem ring, as input to a running member.
 
 use base::{Machine, NodeId, Time};
 use bytes::Bytes;
 use std::time::Duration;
 use totem::{Config, Guarantee, Input, Output, Ring, RingId};
 
-/// A member of three, the first or the last one, that hears one datagram after the other. Each stands
-/// behind a byte that says who speaks, or that something else happens, and two with its length. It may
-/// refuse them, but must not fall over.
+/// The first or the last of three members receives a sequence of datagrams. Each is prefixed with a
+/// byte that selects the sender or another event, and two length bytes. The member may reject them,
+/// but must not panic.
 pub(crate) fn member(data: &[u8]) {
     let Some((first, mut data)) = data.split_first() else { return };
     let mut member = Member::new(if first & 1 == 0 { 1 } else { 3 });
@@ -19,11 +19,11 @@ pub(crate) fn member(data: &[u8]) {
     }
 }
 
-/// A member whose disk answers at once.
+/// A member whose disk completes writes immediately.
 struct Member {
     ring: Ring,
     now: Time,
-    /// The ring that it was in last, and how far that was safe.
+    /// The member's last ring, and the highest safe sequence number in it.
     last: (RingId, u64),
     others: [NodeId; 2],
 }
@@ -52,12 +52,12 @@ impl Member {
             2 => self.give(Input::Submitted(vec![(body, Guarantee::Safe)])),
             3 => self.give(Input::Closed { node }),
             4 => self.give(Input::Confirm { number: 1 }),
-            // It was busy, or stood still.
+            // The member was busy or paused.
             _ => self.now += Duration::from_millis(100 * u64::from(what >> 4)),
         }
     }
 
-    /// Gives the ring a fact, and performs all that follows.
+    /// Gives the ring an input, and performs all resulting outputs.
     fn give(&mut self, input: Input) {
         let mut out = Vec::new();
         self.ring.handle(self.now, input, &mut out);

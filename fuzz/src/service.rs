@@ -1,4 +1,4 @@
-//! Clients of a keeper: frames of any bytes, and well-formed requests in any order.
+//! Clients of a keeper: frames of arbitrary bytes, and well-formed requests in arbitrary order.
 
 use crate::house::House;
 use crate::requests::{Part, Request, Step};
@@ -8,9 +8,9 @@ use arbitrary::{Arbitrary, Unstructured};
 use std::time::Duration;
 use wire::OpCode;
 
-/// Frames of any bytes in any phase. The first byte chooses the tree and the configuration; then
-/// come frames, each behind its length in two bytes, of the client that was last chosen, and
-/// between them steps of the house.
+/// Frames of arbitrary bytes, in any phase of a connection. The first byte selects the tree and the
+/// configuration. Frames from the most recently selected client follow, each prefixed with two
+/// length bytes, and interleaved with steps of the harness.
 pub(crate) fn connection(data: &[u8]) {
     let Some((options, data)) = data.split_first() else { return };
     let mut house = house(*options);
@@ -44,7 +44,7 @@ pub(crate) fn connection(data: &[u8]) {
     house.settle();
 }
 
-/// Well-formed requests of several clients, and steps of the house between them.
+/// Well-formed requests of several clients, interleaved with steps of the harness.
 pub(crate) fn session(data: &[u8]) {
     let mut input = Unstructured::new(data);
     let Ok(options) = u8::arbitrary(&mut input) else { return };
@@ -114,7 +114,7 @@ fn house(options: u8) -> House {
     })
 }
 
-/// The option that begins with some nodes.
+/// The option bit that starts with a populated tree.
 const FILLED: u8 = 1;
-/// Longer inputs only take longer.
+/// The limit on steps per input. Longer inputs only cost more time.
 const STEPS_MAX: usize = 2000;

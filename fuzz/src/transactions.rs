@@ -1,9 +1,9 @@
-//! Names of prepared transactions, which databases list together with those of others, and the records
-//! of their outcomes.
+//! The names of prepared transactions, which databases list together with those of other software,
+//! and the records of their outcomes.
 
 use quorate_tx::{BranchName, record_text};
 
-/// A name that is read is written in the same way: one branch has one name.
+/// A parsed name must format to the same text, so that each branch has exactly one name.
 pub(crate) fn names(data: &[u8]) {
     if let Ok(text) = std::str::from_utf8(data)
         && let Some(name) = BranchName::parse(text)
@@ -13,7 +13,7 @@ pub(crate) fn names(data: &[u8]) {
     }
 }
 
-/// What is written of a record is read as the same one.
+/// A formatted record must parse to the same record.
 pub(crate) fn records(data: &[u8]) {
     if let Some(text) = record_text(data) {
         assert_eq!(record_text(text.as_bytes()), Some(text));

@@ -1,4 +1,4 @@
-//! A tree as a stream between members.
+//! State transfer: a tree as a stream between members.
 
 use crate::trees::{self, CONFIG};
 use base::Zxid;
@@ -6,8 +6,8 @@ use bytes::Bytes;
 use node::{SnapshotError, SnapshotProgress, SnapshotReceiver, SnapshotSender};
 use tree::Tree;
 
-/// A stream behind a byte that says how large the pieces are that it comes in. However it is cut,
-/// the outcome is the same; what is a tree is sent on as the same tree.
+/// A stream, prefixed with a byte that sets the size of the pieces in which it arrives. The result
+/// must not depend on that size, and a received tree must survive being sent again.
 pub(crate) fn snapshot_stream(data: &[u8]) {
     let Some((size, stream)) = data.split_first() else { return };
     let whole = receive(stream, usize::MAX);
@@ -32,7 +32,7 @@ pub(crate) fn snapshot_stream(data: &[u8]) {
     trees::same(&tree, &copy);
 }
 
-/// The tree, and how many bytes were behind it; `None` if it was not all there.
+/// The tree, and the number of bytes after it; `None` if the stream is incomplete.
 fn receive(stream: &[u8], piece_size: usize) -> Result<Option<(Tree, usize)>, SnapshotError> {
     let mut receiver = SnapshotReceiver::new(CONFIG, Zxid(5));
     let mut left = stream.len();

@@ -1,10 +1,10 @@
-//! Trees to begin with, snapshots of them, and what must hold of any tree.
+//! Initial trees, snapshots of them, and the invariants of any tree.
 
 use base::{SessionId, WallTime, Zxid};
 use tree::{ReapRules, RestoreError, Tree, TreeBuilder, Walk};
 use wire::{Acl, Acls, CreateKind, CreateTxn, NodeRecord, OwnerRules, Txn, TxnHeader, TxnRecord};
 
-/// All kinds of nodes.
+/// Enables all kinds of nodes.
 pub(crate) const OWNERS: OwnerRules = OwnerRules { extended_types: true, emulate_353_ttl: false };
 pub(crate) const CONFIG: tree::Config = tree::Config { digest: true, owners: OWNERS };
 
@@ -13,7 +13,8 @@ pub(crate) fn empty() -> Tree {
     Tree::new(CONFIG)
 }
 
-/// A few nodes of every kind that needs no session, one with a list of its own, one with quotas.
+/// A tree with a few nodes of every kind that needs no session, one with its own ACL, and one with
+/// quotas.
 pub(crate) fn filled() -> Tree {
     let mut tree = empty();
     let kinds = [
@@ -54,7 +55,7 @@ fn create(tree: &mut Tree, path: &str, kind: CreateKind, data: &[u8]) {
     );
 }
 
-/// Applies a transaction of the server's own, without a digest.
+/// Applies a transaction that belongs to no session, without a digest.
 fn apply(tree: &mut Tree, txn: Txn<'_>) {
     let zxid = tree.last_zxid().next().0;
     let op = txn.op().number();
@@ -77,7 +78,7 @@ impl Fuzzy {
         Fuzzy { walk, builder }
     }
 
-    /// Lists some nodes; whether there are more.
+    /// Adds up to `nodes` nodes to the snapshot. Returns whether more remain.
     pub(crate) fn step(&mut self, tree: &Tree, nodes: usize) -> bool {
         let Fuzzy { walk, builder } = self;
         tree.walk_next(walk, nodes, &mut |node: NodeRecord<'_>| {
@@ -86,12 +87,12 @@ impl Fuzzy {
         })
     }
 
-    /// What was applied as a whole when it began.
+    /// The last zxid that was fully applied when the snapshot began.
     pub(crate) fn start(&self) -> Zxid {
         self.walk.start
     }
 
-    /// Lists the rest and builds the tree.
+    /// Adds the remaining nodes, and builds the tree.
     pub(crate) fn finish(mut self, tree: &Tree) -> Tree {
         while self.step(tree, 64) {}
         let start = self.start();
@@ -99,7 +100,7 @@ impl Fuzzy {
     }
 }
 
-/// Two trees with the same nodes. What quotas count is no part of it.
+/// Asserts that two trees have the same nodes. Quota usage is not compared.
 pub(crate) fn same(left: &Tree, right: &Tree) {
     assert_eq!(left.digest(), right.digest());
     assert_eq!(left.node_count(), right.node_count());
@@ -107,7 +108,7 @@ pub(crate) fn same(left: &Tree, right: &Tree) {
     assert!(left.sessions().eq(right.sessions()));
 }
 
-/// The tree is what its own snapshot says, and every index agrees with its nodes.
+/// Asserts that a snapshot reproduces the tree, and that every index agrees with the nodes.
 pub(crate) fn check(tree: &Tree) {
     let rebuilt = Fuzzy::begin(tree).finish(tree);
     same(tree, &rebuilt);
@@ -123,7 +124,7 @@ pub(crate) fn check(tree: &Tree) {
     }
 }
 
-/// The text of quotas, as limits and as usage, and the keeping of usage upon it.
+/// Uses the bytes as quota limits and as quota usage, and then exercises usage tracking.
 pub(crate) fn quota_text(data: &[u8]) {
     let mut tree = empty();
     create(&mut tree, "/q", CreateKind::Create, b"");

@@ -1,11 +1,11 @@
-//! Transactions: their bytes, and what they do to a tree.
+//! Transactions: their encoding, and their effect on a tree.
 
 use crate::trees::{self, Fuzzy};
 use base::Zxid;
 use jute::{Encode, Reader};
 use wire::{Txn, TxnRecord};
 
-/// A record decodes, and encodes to something that decodes the same.
+/// A decoded record must round-trip.
 pub(crate) fn record(data: &[u8]) {
     let Ok(record) = TxnRecord::decode(data) else { return };
     let mut bytes = Vec::new();
@@ -21,8 +21,8 @@ pub(crate) fn record(data: &[u8]) {
     }
 }
 
-/// Records, each behind its length in two bytes, are applied one after the other: whatever they
-/// say, the tree stays a tree. Instead of a length there may be a step of a snapshot.
+/// Applies a sequence of records, each prefixed with two length bytes. The tree must stay valid
+/// whatever they contain. A mark in place of a length advances a snapshot.
 pub(crate) fn replay(data: &[u8]) {
     let (mut tree, data) = match data.split_first() {
         Some((0, rest)) => (trees::empty(), rest),
@@ -39,7 +39,7 @@ pub(crate) fn replay(data: &[u8]) {
             }
             Chunk::Bytes(payload) => {
                 let Ok(mut record) = TxnRecord::decode(payload) else { continue };
-                // The order of the records is the log's to check.
+                // Checking the order of the records is the log's job.
                 record.header.zxid = tree.last_zxid().next().0;
                 record.digest = None;
                 let applied = tree.apply(&record, &mut |change| {
@@ -58,12 +58,12 @@ pub(crate) fn replay(data: &[u8]) {
     trees::check(&tree);
 }
 
-/// Input cut into pieces, each behind two bytes that tell its length.
+/// Splits the input into chunks, each prefixed with two length bytes.
 pub(crate) struct Chunks<'a>(pub(crate) &'a [u8]);
 
 pub(crate) enum Chunk<'a> {
     Bytes(&'a [u8]),
-    /// A length beyond any that makes sense: its lower byte.
+    /// A control value: the low byte of a length whose high byte is 0xff.
     Mark(u8),
 }
 

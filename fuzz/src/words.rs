@@ -1,8 +1,8 @@
-//! Four-letter words and the list of those that are allowed.
+//! Four-letter words and their whitelist.
 
 use four_letter_words::{Whitelist, Word};
 
-/// The bytes as the head of a connection, and as the setting of the list.
+/// Uses the bytes as the start of a connection, and as the whitelist setting.
 pub(crate) fn word(data: &[u8]) {
     if let Some(head) = data.first_chunk::<4>()
         && let Some(word) = Word::parse(head)

@@ -1,8 +1,9 @@
-//! Runs the corpora and mutations of them, and measures the memory that each input costs.
+//! Runs the corpora and mutations of them, and measures the memory that each input uses.
 //!
-//! A found input belongs into `corpus/<target>/`: from then on it runs here for ever.
+//! Add an input that found a bug to `corpus/<target>/`, where it becomes a permanent regression
+//! test.
 
-#![allow(clippy::unwrap_used)] // a test: what is missing fails it
+#![allow(clippy::unwrap_used)] // in a test, a panic is a failure
 
 mod meter;
 mod mutate;
@@ -90,7 +91,7 @@ fn run(target: &Target, input: &[u8], origin: &str) {
     std::mem::forget(report);
 }
 
-/// Says which input it was, unless it is forgotten.
+/// Prints the failing input when it is dropped. A successful run calls `mem::forget` on it.
 struct Report<'a> {
     target: &'a Target,
     input: &'a [u8],

@@ -1,9 +1,9 @@
-//! An allocator that counts what the calling thread holds.
+//! An allocator that counts the memory that the calling thread holds.
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
 
-/// The system's allocator, counted.
+/// The system allocator, with counters.
 pub(crate) struct Meter;
 
 thread_local! {
@@ -11,7 +11,7 @@ thread_local! {
     static PEAK: Cell<usize> = const { Cell::new(0) };
 }
 
-/// The most that was held at once during `act` beyond what was held before, in bytes.
+/// The peak memory held during `act`, beyond the memory held before, in bytes.
 pub(crate) fn peak_of(act: impl FnOnce()) -> usize {
     let before = HELD.get();
     PEAK.set(before);
@@ -20,7 +20,7 @@ pub(crate) fn peak_of(act: impl FnOnce()) -> usize {
 }
 
 fn grow(size: usize) {
-    // A thread that is ending has no counters any more; nobody measures it.
+    // An exiting thread no longer has counters, and is not being measured.
     let held = HELD.try_with(|held| {
         held.set(held.get().saturating_add(size));
         held.get()

@@ -1,8 +1,8 @@
-//! Mutations of inputs: the same for a seed for ever.
+//! Deterministic mutations of inputs: a seed always gives the same result.
 
 use base::Rng;
 
-/// Changes an input in one to four places; sometimes part of another one is put into it.
+/// Changes an input in one to four places, sometimes by splicing in part of another input.
 pub(crate) fn mutate(rng: &mut Rng, input: &[u8], other: &[u8]) -> Vec<u8> {
     let mut bytes = input.to_vec();
     for _ in 0..rng.between(1, 4) {
@@ -19,7 +19,7 @@ fn step(rng: &mut Rng, bytes: &mut Vec<u8>, other: &[u8]) {
     match rng.below(9) {
         0 if at < bytes.len() => bytes[at] ^= 1 << rng.below(8),
         1 if at < bytes.len() => bytes[at] = *rng.pick(&BYTES),
-        // A length: of nothing, of more than there is, of more than there can be.
+        // A boundary length: zero, longer than the input, or impossibly large.
         2 if at + 4 <= bytes.len() => {
             let length = *rng.pick(&LENGTHS);
             bytes[at..at + 4].copy_from_slice(&length.to_be_bytes());
@@ -49,7 +49,7 @@ fn step(rng: &mut Rng, bytes: &mut Vec<u8>, other: &[u8]) {
     }
 }
 
-/// Longest input that is made, in bytes.
+/// The maximum size of a generated input, in bytes.
 const SIZE_MAX: usize = 16 << 10;
 const BYTES: [u8; 8] = [0, 1, 0x7f, 0x80, 0xff, b'/', b'\n', b'='];
 const LENGTHS: [i32; 8] = [0, 1, -1, -2, 0xffff, 0x10_0000, i32::MAX, i32::MIN];

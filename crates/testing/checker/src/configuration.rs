@@ -22,13 +22,13 @@ pub struct Configuration {
 /// The content of a reconfig request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Reconfiguration {
-    /// Servers that join, or get another text.
+    /// Servers that join, or whose entry changes.
     pub joining: Vec<(i64, String)>,
     /// Servers that leave. They are removed first, so a server may be in both lists.
     pub leaving: Vec<i64>,
-    /// The complete new list of servers. If it is not empty, the other two lists do not count.
+    /// The complete new list of servers. If it is not empty, the other two lists are ignored.
     pub members: Vec<(i64, String)>,
-    /// The version that the configuration must still have; -1 if any will do.
+    /// The version that the configuration must still have; -1 matches any version.
     pub version: i64,
 }
 
@@ -49,9 +49,9 @@ impl Configuration {
         Some(configuration)
     }
 
-    /// Whether `text` is what the configuration's znode may hold. A configuration that took effect
-    /// with a leader's epoch has no transaction of its own, so servers may show another epoch's
-    /// zxid.
+    /// Whether `text` is valid content for the configuration znode. A configuration that took
+    /// effect at the start of a leader's epoch has no transaction of its own, so servers may show
+    /// the zxid of another epoch as its version.
     pub(crate) fn is_shown_by(&self, text: Option<&[u8]>) -> bool {
         let Some(text) = text.and_then(|text| std::str::from_utf8(text).ok()) else { return false };
         let Some(shown) = Configuration::parse(text) else { return false };
@@ -106,8 +106,8 @@ impl Configuration {
         } else {
             next.servers = by.members.iter().cloned().collect();
         }
-        // An ensemble needs two voters. ZooKeeper refuses a complete list that has observers but
-        // too few voters already when it parses it, and so with another error.
+        // An ensemble needs two voters. ZooKeeper rejects a complete list with observers but too
+        // few voters while parsing it, and therefore returns a different error.
         let voters = next.voters().count();
         match voters {
             0 | 1 if !by.members.is_empty() && voters < next.servers.len() => Err(MARSHALLING),
@@ -119,8 +119,8 @@ impl Configuration {
 
 impl Model {
     /// Applies a reconfig request. Two errors depend on which servers are connected to the leader,
-    /// which the model does not know: `refused` is the server's answer, and the model accepts it if
-    /// it is one of these.
+    /// which the model does not know. `refused` is the error that the server returned, and the
+    /// model accepts it if it is one of those two.
     pub(crate) fn reconfigure(
         &mut self,
         by: &Reconfiguration,

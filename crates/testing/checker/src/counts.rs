@@ -1,9 +1,9 @@
-//! Counts of what a history held. A verdict on a history without, say, expired sessions says
-//! nothing about them.
+//! Coverage counters of a history. For example, a history without expired sessions proves nothing
+//! about session expiry.
 
-/// How often each kind of thing came up in the histories that were judged.
+/// How often each kind of operation or event occurred in the checked histories.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[allow(missing_docs)] // counts of what their names say
+#[allow(missing_docs)] // the field names are self-explanatory
 pub struct Counts {
     pub commits: u64,
     pub refused_writes: u64,
@@ -12,23 +12,23 @@ pub struct Counts {
     pub multis: u64,
     pub failed_multis: u64,
     pub sequential: u64,
-    /// Events of watches by kind: created, deleted, data, children.
+    /// Watch events by kind: created, deleted, data, children.
     pub events: [u64; 4],
-    /// Events that servers made up in answer to setWatches requests.
+    /// Events that servers synthesized in response to setWatches requests.
     pub missed_events: u64,
     pub set_watches: u64,
     pub expired: u64,
     pub closed: u64,
-    /// Containers and znodes with a time to live that servers deleted.
+    /// Container and TTL znodes that servers deleted.
     pub reaped: u64,
     /// Writes that took effect although their clients got no reply.
     pub unknown_done: u64,
     pub trees: u64,
     pub reconfigured: u64,
     pub not_reconfigured: u64,
-    /// Writes of sessions that only one server knows.
+    /// Writes of local sessions, which only one server knows.
     pub local_writes: u64,
-    /// Writes that were answered without a transaction, for example refused after a disk failed.
+    /// Writes that got a reply without a transaction, for example a rejection after a disk failure.
     pub answered_outside: u64,
 }
 

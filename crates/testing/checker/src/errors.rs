@@ -1,4 +1,4 @@
-//! ZooKeeper's error numbers, as far as the model answers with them.
+//! The ZooKeeper error codes that the model returns.
 
 use crate::record::{Body, Part};
 use crate::writes::Outcome;
@@ -20,12 +20,13 @@ pub(crate) const SESSION_MOVED: i32 = -118;
 pub(crate) const NOT_READ_ONLY: i32 = -119;
 pub(crate) const EPHEMERAL_ON_LOCAL_SESSION: i32 = -120;
 pub(crate) const NO_WATCHER: i32 = -121;
-/// The error with which a server answers writes after its disk has failed.
+/// The error that a server returns for writes after its disk has failed.
 pub(crate) const SYSTEM_ERROR: i32 = -1;
-/// The error of the operations of a multi that come after the one that failed.
+/// The error of the operations in a multi that follow the failed operation.
 pub(crate) const NOT_REACHED: i32 = -2;
 
-/// The error that a transaction must hold: for a multi, that of the operation that failed.
+/// The error that a transaction must record. For a multi, this is the error of the failed
+/// operation.
 pub(crate) fn error_of(outcome: &Outcome) -> i32 {
     match outcome {
         Err(code) => *code,

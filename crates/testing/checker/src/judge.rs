@@ -1,8 +1,8 @@
-//! Replays the order of writes once, and compares the frames of every connection with it.
+//! Replays the commit order once, and compares the frames of every connection with it.
 //!
-//! Each connection is a lane, with a cursor into its requests and one into its frames. At every
-//! zxid a lane must have, in this sequence: the events that its watches are due, the reply if the
-//! transaction is its own write, then the replies to reads that ran at this zxid.
+//! Each connection is a lane, with one cursor into its requests and one into its frames. At every
+//! zxid a lane must contain, in this order: the events that its watches trigger, the reply if the
+//! transaction is its own write, and the replies to reads that ran at this zxid.
 
 use crate::counts::Counts;
 use crate::errors::{
@@ -18,10 +18,10 @@ use crate::watches::Watches;
 use crate::writes::{Context, Outcome};
 use std::collections::BTreeMap;
 
-/// Judges a history that starts with an empty tree.
+/// Checks a history that starts with an empty tree.
 ///
 /// # Errors
-/// The first violation in the order of the zxids.
+/// The first violation in zxid order.
 pub fn judge(history: &History, config: ModelConfig) -> Result<Counts, Violation> {
     let mut judge = Judge::new(history, config)?;
     judge.step(0, None)?;
@@ -44,10 +44,10 @@ struct Judge<'a> {
     /// The last sequence number given under each parent. The key is the parent's path and its
     /// czxid, since a parent that is deleted and created again starts over.
     numbers: BTreeMap<(String, i64), i32>,
-    /// The xid of each session's last write in the order, to see that writes keep the order in
+    /// The xid of each session's last committed write, to check that writes commit in the order in
     /// which the client sent them.
     done: BTreeMap<i64, i32>,
-    /// All sessions that were ever opened, with the zxid of that: no id may be used twice.
+    /// Every session that was ever opened, with the zxid that opened it. No id may be used twice.
     sessions: BTreeMap<i64, i64>,
     counts: Counts,
 }
@@ -58,14 +58,15 @@ struct Lane<'a> {
     next_request: usize,
     next_frame: usize,
     watches: Watches,
-    /// Whether the frames of a broken connection are used up: nothing more is expected.
+    /// Whether all frames of a broken connection have been consumed, so no more are expected.
     over: bool,
 }
 
-/// What one transaction means for the clients.
+/// The effect of one transaction that clients can observe.
 struct Effect {
     changes: Vec<Change>,
-    /// If a client requested it: the lane, the index of the request there, and the model's answer.
+    /// If a client requested the transaction: the lane, the index of the request in it, and the
+    /// model's reply.
     answer: Option<(usize, usize, Outcome)>,
 }
 
@@ -196,9 +197,10 @@ impl<'a> Judge<'a> {
         if err == SESSION_MOVED && self.has_moved(commit, lane) {
             return Ok((lane, index, Err(err)));
         }
-        // The position of a write does not matter if the session has ended, so that it does
-        // nothing. Nor does it for requests of an older connection that the server does without
-        // asking who owns the session: a close, one that is not implemented, an empty multi.
+        // The position of a write does not matter if the session has ended, because the write then
+        // has no effect. The same holds for requests on an older connection that the server
+        // executes without checking session ownership: a close, an unimplemented request, an empty
+        // multi.
         let is_blind = *op == Op::Close
             || err == UNIMPLEMENTED
             || matches!(op, Op::Multi(parts) if parts.is_empty());
@@ -208,7 +210,7 @@ impl<'a> Judge<'a> {
             let what = format!("{zxid:#x}: session {session:#x} has xid {xid} after {before:?}");
             return Err(Violation::new("session.fifo", what));
         }
-        // No transaction says that a local session has ended; only this error does.
+        // No transaction records the end of a local session; only this error shows it.
         let local = self.model.is_local(session) && err != SESSION_EXPIRED;
         self.counts.local_writes += u64::from(local);
         let at = Context { zxid, time, session, local, ids: &connection.ids };
@@ -238,9 +240,10 @@ impl<'a> Judge<'a> {
         Ok((lane, index, outcome))
     }
 
-    /// Whether the session may have moved to another connection before this transaction was logged.
-    /// Then writes of this connection may be refused. An older connection without a single frame
-    /// counts too: the server may see its request to connect at any later time.
+    /// Whether the session may have moved to another connection before this transaction was logged,
+    /// in which case the server may reject writes on this connection. An older connection that
+    /// received no frame also counts, because the server may process its connect request at any
+    /// later time.
     fn has_moved(&self, commit: &Commit, lane: usize) -> bool {
         let is_same = |other: &Connection| other.session == commit.session;
         let moves = |later: &Connection| is_same(later) && later.began < commit.zxid;
@@ -249,7 +252,8 @@ impl<'a> Judge<'a> {
         connections[lane + 1..].iter().any(moves) || connections[..lane].iter().any(is_unheard)
     }
 
-    /// Checks that the number of a new sequential znode is higher than the last one of its parent.
+    /// Checks that a new sequential znode has a higher number than the previous one under its
+    /// parent.
     fn number(&mut self, outcome: &Outcome) -> Result<(), Violation> {
         let Ok(Body::Path(path) | Body::PathStat(path, _)) = outcome else { return Ok(()) };
         let Some((parent, _)) = split(path) else { return Ok(()) };
@@ -284,7 +288,7 @@ impl<'a> Judge<'a> {
 }
 
 impl Lane<'_> {
-    /// Checks the frames that this connection got at one zxid.
+    /// Checks the frames that this connection received at one zxid.
     fn step(
         &mut self,
         zxid: i64,
@@ -396,7 +400,7 @@ impl Lane<'_> {
         }
     }
 
-    /// Whether a write may get this answer although no transaction stands for it.
+    /// Whether a write may get this reply without a corresponding transaction.
     fn is_answered_outside(&self, asked: &Request, err: i32, model: &Model) -> bool {
         let is_local = model.is_local(self.connection.session) || self.connection.read_only;
         match err {
@@ -410,14 +414,15 @@ impl Lane<'_> {
         }
     }
 
-    /// The next frame is no reply: it must be an event of a later zxid, or the end.
+    /// Handles a next frame that is not a reply: it must be an event with a later zxid, or the
+    /// frames must end.
     fn stopped_at(&mut self, next: Option<&Frame>, at: i64) -> Result<(), Violation> {
         match next {
             Some(Frame::Event { zxid, .. }) if *zxid > at => Ok(()),
             Some(frame) => Err(self.violation("watch.spurious", at, format!("{frame:?}"))),
             None => {
                 self.over = self.connection.fate == Fate::Broken;
-                // The reply that must follow made-up events may be lost with the connection.
+                // The reply that must follow synthesized events may be lost with the connection.
                 self.next_frame = self.connection.frames.len();
                 Ok(())
             }

@@ -1,14 +1,16 @@
-//! Judges whether a history of clients' requests and replies is one that ZooKeeper's service could
+//! Checks whether a history of client requests and replies is one that ZooKeeper's service could
 //! have produced.
 //!
-//! A history is plain data: the order in which writes took effect, and for each connection its
-//! requests and its replies. [`judge()`] replays the order on a small [`Model`] of the service,
-//! which shares no code with what it judges, and compares every reply, watch event and observed
-//! tree with the model at that zxid.
-//! Guarantee: a history passes only if all of them are the ones that the model gives. Of a
-//! connection that broke, the last ones may be missing, but none in between.
-//! Where the order is unknown, as with real servers, [`registers`] judges by the times at which
-//! clients sent their requests and got their replies ([`linear`]).
+//! A history is plain data: the order in which writes took effect, and the requests and replies of
+//! each connection. [`judge()`] replays the order on a small [`Model`] of the service, and compares
+//! every reply, watch event and observed tree with the model at that zxid. If the order is unknown,
+//! as with real servers, [`registers`] checks linearizability ([`linear`]) from the times at which
+//! clients sent their requests and received the replies.
+//!
+//! # Invariants
+//! - The checker shares no code with the system under test.
+//! - A history passes only if all its replies, watch events and observed trees match the model. On
+//!   a broken connection the last frames may be missing, but none in between.
 
 mod configuration;
 mod counts;

@@ -1,24 +1,24 @@
-//! The model's state: a map from paths to znodes, as plain as possible so that a reader can check
-//! it.
+//! The model's state: a map from paths to znodes, kept as simple as possible so that it is easy to
+//! review.
 
 use crate::configuration::{CONFIG_PATH, Configuration};
 use crate::record::{Acl, SeenTree, Stat, perms};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The settings of the server that change its answers.
+/// The server settings that affect replies.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ModelConfig {
-    /// Whether clients may create znodes with a time to live.
+    /// Whether clients may create TTL znodes.
     pub ttl_nodes: bool,
-    /// Whether an operator may enable such znodes during the run. They stay enabled from the first
-    /// write that the server does not refuse for lack of them.
+    /// Whether an operator may enable TTL znodes during the run. They count as enabled from the
+    /// first write that needs them and that the server does not reject as unsupported.
     pub may_enable_ttl_nodes: bool,
     /// Whether there may be local sessions. Only the server that a client is connected to knows
     /// such a session, so no transaction opens or closes it.
     pub local_sessions: bool,
 }
 
-/// What decides how long a znode lives.
+/// The kind of a znode, which determines its lifetime.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     /// It is persistent: it lives until a client deletes it.
@@ -31,7 +31,7 @@ pub enum Kind {
     Ttl(i64),
 }
 
-/// A znode. What a client's stat shows beside these fields is computed by [`Node::stat`].
+/// A znode. [`Node::stat`] computes the remaining fields of the stat that clients see.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[allow(missing_docs)] // ZooKeeper's own names
 pub struct Node {
@@ -67,7 +67,7 @@ pub struct Change {
     pub kind: EventKind,
     /// The path of the znode that changed.
     pub path: String,
-    /// The access list of the znode: only clients that it lets read are notified.
+    /// The ACL of the znode. Only clients with read permission are notified.
     pub acl: Vec<Acl>,
 }
 
@@ -76,7 +76,7 @@ pub struct Change {
 pub struct Model {
     pub(crate) config: ModelConfig,
     pub(crate) nodes: BTreeMap<String, Node>,
-    /// The time-out in ms of each open session, by its id.
+    /// The timeout in ms of each open session, by its id.
     pub(crate) sessions: BTreeMap<i64, i32>,
     pub(crate) configuration: Option<Configuration>,
     /// [`History::edits`](crate::History::edits).
@@ -215,14 +215,14 @@ impl Node {
         }
     }
 
-    /// Whether a client with these identities has any of `perms` on this znode.
+    /// Whether a client with these identities has any of the permissions in `perms` on this znode.
     #[must_use]
     pub fn permits(&self, ids: &[(String, String)], perms: i32) -> bool {
         permits(&self.acl, ids, perms)
     }
 }
 
-/// Whether an access list gives a client with these identities any of `perms`.
+/// Whether an ACL grants a client with these identities any of `perms`.
 pub(crate) fn permits(acl: &[Acl], ids: &[(String, String)], perms: i32) -> bool {
     acl.iter().any(|entry| {
         let is_anyone = entry.scheme == "world" && entry.id == "anyone";

@@ -6,7 +6,7 @@ use crate::record::{Acl, Body, Op, Part, WatchLists, perms};
 use crate::watches::Watches;
 use crate::writes::Outcome;
 
-/// The client that reads, with all identities (scheme and id) that it has proved.
+/// The reading client, with all its authenticated identities (scheme and id).
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Reader<'a> {
     pub(crate) session: i64,
@@ -84,8 +84,8 @@ impl Model {
         }
     }
 
-    /// Applies a setWatches request. Where the client has missed a change, the watch is not set
-    /// again, but reported: the result is kind and path of these events, in order.
+    /// Applies a setWatches request. If the client has missed a change, the watch fires instead of
+    /// being set again. Returns the kind and path of these events, in order.
     pub(crate) fn set_watches(
         &self,
         lists: &WatchLists,
@@ -133,7 +133,8 @@ impl Model {
         Ok(if with_stat { Body::NamesStat(names, node.stat()) } else { Body::Names(names) })
     }
 
-    /// The access list. Clients that may not change it see `x` in place of the hashed passwords.
+    /// The ACL of a znode. Clients without admin permission see `x` in place of the password
+    /// hashes.
     fn acl_of(&self, path: &str, who: Reader<'_>) -> Outcome {
         let node = self.node(path).ok_or(NO_NODE)?;
         if !node.permits(who.ids, perms::READ | perms::ADMIN) {

@@ -6,7 +6,7 @@
 use crate::configuration::{Configuration, Reconfiguration};
 use std::fmt;
 
-/// The permission bits of an access list's entry, with ZooKeeper's values.
+/// The permission bits of an ACL entry, with ZooKeeper's values.
 pub mod perms {
     /// Read data, children and events.
     pub const READ: i32 = 1;
@@ -16,25 +16,25 @@ pub mod perms {
     pub const CREATE: i32 = 4;
     /// Delete children.
     pub const DELETE: i32 = 8;
-    /// Set the access list.
+    /// Set the ACL.
     pub const ADMIN: i32 = 16;
     /// All permissions.
     pub const ALL: i32 = 31;
 }
 
-/// An entry of an access list: the clients that it names get its permissions.
+/// An ACL entry, which grants its permissions to the clients that it names.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Acl {
     /// What these clients may do, as bits of [`perms`].
     pub perms: i32,
-    /// How clients prove who they are: `world`, `digest`, `auth` and so on.
+    /// The authentication scheme: `world`, `digest`, `auth` and so on.
     pub scheme: String,
     /// The client or group of clients, in the notation of the scheme.
     pub id: String,
 }
 
 impl Acl {
-    /// The access list that permits everything to everyone.
+    /// The ACL that grants all permissions to every client.
     #[must_use]
     pub fn open() -> Vec<Acl> {
         vec![Acl { perms: perms::ALL, scheme: "world".into(), id: "anyone".into() }]
@@ -46,7 +46,7 @@ impl Acl {
 pub struct Mode {
     /// The znode is deleted when the session that created it ends.
     pub ephemeral: bool,
-    /// The server appends a ten-digit number, which rises with each child of the parent.
+    /// The server appends a ten-digit number, which increases with each child of the parent.
     pub sequential: bool,
     /// The server deletes the znode some time after its last child was deleted.
     pub container: bool,
@@ -58,7 +58,7 @@ pub struct Mode {
 /// again.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct WatchLists {
-    /// The last zxid that the client has seen. For changes after it the server makes up events.
+    /// The last zxid that the client has seen. The server synthesizes events for later changes.
     pub relative: i64,
     /// Paths with one-shot watches on data.
     pub data: Vec<String>,
@@ -196,7 +196,7 @@ pub struct Stat {
     pub pzxid: i64,
 }
 
-/// The result of one operation of a multi. Either all are done, or all have failed.
+/// The result of one operation of a multi. Either all operations succeed, or all fail.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Part {
     /// The error of the operation that failed; 0 for those before it, and -2 for those after it.
@@ -205,9 +205,10 @@ pub enum Part {
     Done(Body),
 }
 
-/// What a reply holds after its header. Lists whose order ZooKeeper leaves open are sorted.
+/// The content of a reply after its header. Lists whose order ZooKeeper does not specify are
+/// sorted.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[allow(missing_docs)] // named after what they hold
+#[allow(missing_docs)] // the variants are named after their content
 pub enum Body {
     Empty,
     Path(String),
@@ -231,13 +232,13 @@ pub struct Request {
     pub xid: i32,
     /// The operation that the client requested.
     pub op: Op,
-    /// The lowest zxid that the reply may have. For a write or a linearizable read it is the
-    /// highest that any client had in a reply when the request was sent; for other reads, the
-    /// highest that this client had.
+    /// The lowest zxid that the reply may have. For a write or a linearizable read, this is the
+    /// highest zxid that any client had received in a reply when the request was sent. For other
+    /// reads, it is the highest that this client had received.
     pub told: i64,
 }
 
-/// A frame that the client received. Events that answer a setWatches request have the zxid -1.
+/// A frame that the client received. Events in response to a setWatches request have the zxid -1.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[allow(missing_docs)] // the fields are those of the frames
 pub enum Frame {
@@ -248,13 +249,15 @@ pub enum Frame {
 /// How a connection ended, which decides whether its last frames may be missing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fate {
-    /// It was open at the end of the run, with no request unanswered: every frame must be there.
+    /// The connection was open at the end of the run, with no request pending. No frame may be
+    /// missing.
     Whole,
-    /// It broke, so the last frames may be lost.
+    /// The connection broke, so the last frames may be lost.
     Broken,
 }
 
-/// A client's connection, from its request to connect on. A session uses one after the other.
+/// A client connection, starting at its connect request. A session uses one connection after
+/// another.
 #[derive(Clone, Debug)]
 pub struct Connection {
     /// The id of the session.
@@ -262,7 +265,8 @@ pub struct Connection {
     /// The last zxid that any server had logged when the client connected. Later writes of the
     /// session's older connections may be refused, because the session has moved.
     pub began: i64,
-    /// Scheme and id of each identity that the client proved, all before its first request.
+    /// The scheme and id of each identity that the client authenticated, all before its first
+    /// request.
     pub ids: Vec<(String, String)>,
     /// The requests, in the order in which the client sent them.
     pub requests: Vec<Request>,
@@ -282,30 +286,31 @@ pub struct Connection {
 pub enum Work {
     /// A client's request, which `session` and `xid` of the commit identify.
     Asked {
-        /// The error that the client gets, or 0. For a multi it is that of the operation that
-        /// failed.
+        /// The error that the client receives, or 0. For a multi, the error of the failed
+        /// operation.
         err: i32,
     },
     /// A client opened the session.
     Open {
-        /// The time-out that server and client agreed on, in ms.
+        /// The negotiated session timeout, in ms.
         timeout_ms: i32,
     },
-    /// A client went on with the session on another connection.
+    /// A client resumed the session on another connection.
     Renew {
-        /// The time-out that counts from now on, in ms.
+        /// The new session timeout, in ms.
         timeout_ms: i32,
     },
-    /// The server ended the session, because its client was silent for too long.
+    /// The server expired the session, because its client was silent for too long.
     Expire,
-    /// The server deleted an empty container, or a znode whose time to live was over.
+    /// The server deleted an empty container or an expired TTL znode.
     Reap {
         /// The path of the deleted znode.
         path: String,
     },
-    /// The server tried to delete such a znode, which had changed in the meantime.
+    /// The server tried to delete a container or TTL znode, but the znode had changed in the
+    /// meantime.
     ReapFailed {
-        /// The error that the transaction holds.
+        /// The error recorded in the transaction.
         err: i32,
     },
     /// A leader's epoch began. The tree stays as it is, but replies have this zxid until the next
@@ -313,7 +318,7 @@ pub enum Work {
     Lead,
 }
 
-/// An entry of the order in which writes took effect.
+/// An entry in the commit order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Commit {
     /// The position in the order: the epoch in the upper half, a counter in the lower.
@@ -329,9 +334,9 @@ pub struct Commit {
     pub work: Work,
 }
 
-/// A znode as it was found in a server's tree.
+/// A znode as observed in a server's tree.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[allow(missing_docs)] // named after what they hold
+#[allow(missing_docs)] // the fields are named after their content
 pub struct SeenNode {
     pub path: String,
     pub data: Option<Vec<u8>>,
@@ -339,14 +344,14 @@ pub struct SeenNode {
     pub acl: Vec<Acl>,
 }
 
-/// A server's whole tree as it was found, for example after a recovery.
+/// A server's whole tree as observed, for example after a recovery.
 #[derive(Clone, Debug)]
 pub struct SeenTree {
     /// The zxid of the last transaction that was applied to the tree.
     pub zxid: i64,
     /// All znodes, sorted by path, "/" first.
     pub nodes: Vec<SeenNode>,
-    /// The id and the time-out in ms of each session, sorted.
+    /// The id and the timeout in ms of each session, sorted.
     pub sessions: Vec<(i64, i32)>,
 }
 
@@ -360,10 +365,10 @@ pub struct History {
     pub connections: Vec<Connection>,
     /// The observed trees, sorted by their zxids.
     pub trees: Vec<SeenTree>,
-    /// The configuration of the ensemble at the start; `None` for a server that runs alone.
+    /// The configuration of the ensemble at the start; `None` for a standalone server.
     pub configuration: Option<Configuration>,
-    /// What the operator has written into the servers' files since. Servers follow their files
-    /// without a transaction, so the znode may show the voters of any of these.
+    /// The configurations that the operator has since written into the servers' files. Servers
+    /// adopt their files without a transaction, so the znode may show the voters of any of these.
     pub edits: Vec<Configuration>,
 }
 
@@ -372,7 +377,7 @@ pub struct History {
 pub struct Violation {
     /// The constant name of the rule, which tests compare.
     pub rule: &'static str,
-    /// The evidence for a person: where it happened, what was expected, and what was found.
+    /// Human-readable evidence: where it happened, what was expected, and what was found.
     pub what: String,
 }
 

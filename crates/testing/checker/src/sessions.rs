@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-/// How long a server has heard nothing from a session's client.
+/// How long a server has received nothing from a session's client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Silence {
     /// The time since the client's last message.
     pub lasted: Duration,
-    /// The session's time-out: the server must keep the session for at least this long.
+    /// The session timeout: the server must keep the session for at least this long.
     pub timeout: Duration,
 }
 
@@ -17,8 +17,8 @@ pub fn may_expire(silence: Silence) -> bool {
     silence.lasted >= silence.timeout
 }
 
-/// Whether the server should have expired the session by now. It rounds deadlines up to a tick;
-/// `delay` is what its own work may have added.
+/// Whether the server should have expired the session by now. The server rounds deadlines up to a
+/// tick; `delay` is the allowance for its own processing time.
 #[must_use]
 pub fn has_overslept(silence: Silence, tick: Duration, delay: Duration) -> bool {
     silence.lasted > silence.timeout + tick + delay

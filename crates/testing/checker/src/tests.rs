@@ -1,5 +1,5 @@
-//! The judge must find every kind of mistake: each test takes a correct history, and then breaks it
-//! in one way.
+//! The checker must detect every kind of error. Each test takes a correct history and breaks it in
+//! one way.
 
 use crate::{
     Acl, Body, Commit, Connection, Fate, Frame, History, Mode, ModelConfig, Op, Request, Stat,
@@ -129,8 +129,8 @@ fn a_seen_tree_is_compared_node_by_node() {
     assert_eq!(rule(|h| h.trees.push(tree)), "state");
 }
 
-/// The session moves to a second connection, which begins at the zxid `began`. The last write of
-/// the first connection is refused because of that.
+/// Moves the session to a second connection, which begins at the zxid `began`. As a result the
+/// server rejects the last write of the first connection.
 fn moved(began: i64) -> impl FnOnce(&mut History) {
     move |history| {
         let later = Connection {
@@ -152,8 +152,8 @@ fn a_session_has_moved_only_once_its_client_has_called_elsewhere() {
     assert_eq!(rule(moved(3)), "order.error");
 }
 
-/// The history of a local session, which only one server knows: it creates a znode, is refused an
-/// ephemeral one, and closes. Returns the rule that `change` breaks, or "right".
+/// The history of a local session, which only one server knows: it creates a znode, fails to create
+/// an ephemeral znode, and closes. Returns the rule that `change` breaks, or "right".
 fn local(change: impl FnOnce(&mut History)) -> &'static str {
     let ephemeral = Mode { ephemeral: true, ..Mode::default() };
     let mut history = History::default();

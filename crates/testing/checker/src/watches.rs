@@ -1,4 +1,4 @@
-//! The watches of one connection, and which changes they report.
+//! The watches of one connection, and the changes that trigger them.
 
 use crate::model::{Change, EventKind, split};
 use std::collections::BTreeMap;
@@ -17,8 +17,8 @@ impl Set {
     }
 }
 
-/// The watches of a connection, as ZooKeeper keeps them: those on data and existence, and those on
-/// the list of children.
+/// The watches of a connection, split as in ZooKeeper: data and existence watches, and child
+/// watches.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Watches {
     data: BTreeMap<String, Set>,
@@ -45,8 +45,8 @@ impl Watches {
         }
     }
 
-    /// Whether the client must get an event for the change. One-shot watches that report it are
-    /// removed.
+    /// Whether the client must get an event for the change. Removes the one-shot watches that it
+    /// triggers.
     pub(crate) fn takes(&mut self, change: &Change) -> bool {
         let path = &*change.path;
         match change.kind {
@@ -59,7 +59,7 @@ impl Watches {
         }
     }
 
-    /// Whether a watch on the data of `path` reports it, or a recursive one on an ancestor.
+    /// Whether a data watch on `path`, or a recursive watch on an ancestor, is triggered.
     fn data_hit(&mut self, path: &str) -> bool {
         let mut is_hit = hit(&mut self.data, path);
         let mut at = path;

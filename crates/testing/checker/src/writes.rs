@@ -12,17 +12,17 @@ pub(crate) struct Context<'a> {
     pub(crate) zxid: i64,
     pub(crate) time: i64,
     pub(crate) session: i64,
-    /// Whether the session is known to one server only. Then `Model::sessions` does not have it.
+    /// Whether the session is local to one server, in which case it is not in `Model::sessions`.
     pub(crate) local: bool,
     pub(crate) ids: &'a [(String, String)],
 }
 
-/// The answer to a request: the body of the reply, or the error number in its header.
+/// The result of a request: the body of the reply, or the error code in its header.
 pub(crate) type Outcome = Result<Body, i32>;
 
 impl Model {
-    /// Applies a client's write, and appends to `changes` what watches report, in the order of the
-    /// events.
+    /// Applies a client's write, and appends the changes that can trigger watches to `changes`, in
+    /// event order.
     pub(crate) fn write(&mut self, op: &Op, at: Context<'_>, changes: &mut Vec<Change>) -> Outcome {
         match op {
             Op::Create { path, data, acl, mode, with_stat } => {
@@ -58,8 +58,8 @@ impl Model {
         }
     }
 
-    /// As [`Model::write`]. `refused` is the server's error, which shows when an operator has enabled
-    /// znodes with a time to live.
+    /// Like [`Model::write`]. `refused` is the error that the server returned, which reveals when
+    /// an operator has enabled TTL znodes.
     pub(crate) fn write_or_enable(
         &mut self,
         op: &Op,
@@ -85,10 +85,10 @@ impl Model {
         self.sessions.remove(&session);
     }
 
-    /// Deletes a container or a znode with a time to live for the server.
+    /// Deletes a container or TTL znode on behalf of the server.
     ///
     /// # Errors
-    /// Why the server must not have done it, as a text for the violation.
+    /// The reason why the deletion was not allowed, as text for the violation.
     pub(crate) fn reap(
         &mut self,
         path: &str,
@@ -290,8 +290,8 @@ fn expect_version(current: i32, expected: i32) -> Result<(), i32> {
     if expected == -1 || expected == current { Ok(()) } else { Err(BAD_VERSION) }
 }
 
-/// The access list as the server stores it: without repeated entries, and with each `auth` entry
-/// replaced by one for every digest identity that the client proved.
+/// The ACL as the server stores it: without duplicate entries, and with each `auth` entry replaced
+/// by one entry for each of the client's authenticated digest identities.
 fn fixed(acl: &[Acl], ids: &[(String, String)]) -> Result<Vec<Acl>, i32> {
     let mut list = Vec::new();
     let mut seen: Vec<&Acl> = Vec::new();
@@ -318,8 +318,8 @@ fn fixed(acl: &[Acl], ids: &[(String, String)]) -> Result<Vec<Acl>, i32> {
     if list.is_empty() { Err(INVALID_ACL) } else { Ok(list) }
 }
 
-/// Checks a path by ZooKeeper's rules, but for those on characters: histories have only printable
-/// ASCII.
+/// Checks a path by ZooKeeper's rules, except the rules on characters: histories contain only
+/// printable ASCII.
 fn check_path(path: &str) -> Result<(), i32> {
     let is_root = path == "/";
     let segments = path.strip_prefix('/').ok_or(BAD_ARGUMENTS)?;

@@ -24,7 +24,7 @@ const MULTIS: usize = 100;
 struct Applying {
     tree: Tree,
     proposals: Vec<Proposal>,
-    /// How many transactions had the result and the digest that they name.
+    /// The number of transactions that succeeded and produced the digest that they carry.
     right: usize,
     changes: usize,
 }

@@ -6,7 +6,7 @@ pub(crate) trait Batch {
     /// cannot drop them.
     fn run(&mut self) -> usize;
 
-    /// Panics unless the operations had the right results. An error is answered quickly, and must
+    /// Panics unless the operations had the right results. A failing operation is cheap, and must
     /// not count as a fast success.
     fn check(&mut self);
 }
@@ -17,6 +17,6 @@ pub(crate) struct Benchmark {
     pub(crate) name: &'static str,
     /// The number of operations, by which the instructions are divided.
     pub(crate) operations: usize,
-    /// Prepares the batch, which is not counted.
+    /// Prepares the batch. Its instructions are not counted.
     pub(crate) set_up: fn() -> Box<dyn Batch>,
 }

@@ -22,7 +22,7 @@ pub(crate) const BENCHMARKS: &[Benchmark] = &[
 
 const COUNT: usize = 1000;
 
-/// Frames that are separated and decoded.
+/// A batch that splits a byte stream into frames and decodes them.
 struct Decoding {
     request: Request,
     bytes: Vec<u8>,
@@ -77,7 +77,7 @@ fn multi(reader: Reader<'_>) -> usize {
     count
 }
 
-/// Payloads that are appended to one buffer, which has its memory already.
+/// A batch that appends payloads to one preallocated buffer.
 struct Encoding {
     put: fn(&mut Vec<u8>, &str, i64),
     paths: Vec<String>,

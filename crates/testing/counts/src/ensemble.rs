@@ -1,7 +1,7 @@
-//! The engines of three members, which decide proposals: those of their leader, or over Totem those
-//! of each member in turn. Links deliver at once, and so do disks.
+//! Runs the engines of three members, which commit proposals. The leader makes the proposals, or
+//! with Totem each member in turn. Links and disks have no latency.
 //!
-//! Only the engines are counted, all three together: no tree, no journal, no socket.
+//! Only the engines are counted, all three together. There is no tree, journal or socket.
 
 use crate::batch::{Batch, Benchmark};
 use crate::house::NOW;
@@ -24,10 +24,10 @@ pub(crate) const BENCHMARKS: &[Benchmark] = &[
 ];
 
 const COUNT: usize = 1000;
-/// How many proposals are made together.
+/// The number of proposals in one round.
 const ROUND: usize = 50;
 
-/// A member, and its name for a link.
+/// One end of a link: the member, and its id for the link.
 type End = (u64, LinkId);
 
 struct Member<E> {
@@ -87,7 +87,7 @@ fn voters() -> raft::Configuration {
 }
 
 impl<E: Engine> Ensemble<E> {
-    /// Three members that have found a leader.
+    /// Starts three members and runs them until they have elected a leader.
     fn established(start: Start<E>) -> Ensemble<E> {
         let mut ensemble = Ensemble {
             now: NOW,
@@ -147,7 +147,7 @@ impl<E: Engine> Ensemble<E> {
         self.outputs = outputs;
     }
 
-    #[allow(clippy::wildcard_enum_match_arm)] // the rest does not happen, or asks for nothing
+    #[allow(clippy::wildcard_enum_match_arm)] // other outputs do not occur or need no action
     fn act(&mut self, id: u64, output: Output) {
         let member = self.members.get_mut(&id).expect("nobody goes");
         match output {
@@ -238,7 +238,7 @@ fn broadcasting<E: Engine + 'static>(start: Start<E>, together: usize) -> Box<dy
     let (primary, first) = round();
     let rounds = (0..COUNT / together).map(|_| round()).collect();
     ensemble.events.push_back((primary, Input::Proposed(first)));
-    ensemble.flow(); // buffers have their size
+    ensemble.flow(); // warms up the buffers
     ensemble.members.values_mut().for_each(|member| member.delivered = 0);
     Box::new(Broadcasting { ensemble, rounds })
 }

@@ -1,5 +1,5 @@
-//! A whole member with its journal and its connections on one thread. It does the work of a server
-//! between its sockets and its disk, one step after the other.
+//! Runs a complete member with its journal and its connections on one thread. It does all the work
+//! of a server between the sockets and the disk, sequentially.
 
 use crate::requests::{self, DATA, PARENT, Request};
 use crate::sink::Sink;
@@ -39,12 +39,12 @@ pub(crate) struct House {
     journal: Recorder<Sink>,
     inbox: Submissions,
     outputs: Vec<Output>,
-    /// The last bytes that were sent. Their memory is used for the next connection, as in a server.
+    /// The bytes that were sent last. The buffer is reused for the next connection, as in a server.
     sent: Vec<u8>,
 }
 
 impl House {
-    /// A member with so many nodes and no session.
+    /// Creates a member with `nodes` znodes and no session.
     pub(crate) fn new(nodes: usize) -> House {
         let config = Arc::new(keeper::Config::standalone());
         let (watches, table) = (Watches::default(), Table::default());
@@ -92,7 +92,7 @@ impl House {
         slot
     }
 
-    /// Gives a connection bytes that its task would have read.
+    /// Passes bytes to a connection, as if its task had read them from the socket.
     pub(crate) fn receive(&mut self, slot: usize, bytes: &[u8]) {
         let Served { tree, watches, table } = &mut *self.hall.0.borrow_mut();
         let (connection, frames) = &mut table.0[slot];
@@ -107,7 +107,8 @@ impl House {
         }
     }
 
-    /// The member's turn: it prepares, logs, syncs and applies requests, and answers them.
+    /// Runs the member: it prepares, logs, syncs and applies the pending requests, and replies to
+    /// them.
     pub(crate) fn turn(&mut self) {
         let spare = self.member.spare();
         let submissions = std::mem::replace(&mut self.inbox, spare);
@@ -146,7 +147,7 @@ impl House {
         self.hall.0.borrow().tree.last_zxid()
     }
 
-    /// How many nodes there are.
+    /// The number of znodes.
     pub(crate) fn nodes(&self) -> usize {
         self.hall.0.borrow().tree.node_count()
     }
@@ -191,7 +192,7 @@ impl Clients for Table {
     }
 }
 
-/// A tree with [`PARENT`] and so many nodes below it.
+/// A tree with [`PARENT`] and `nodes` children below it.
 pub(crate) fn tree(nodes: usize) -> Tree {
     let mut tree = Tree::new(tree::Config::default());
     let parents = PARENT.match_indices('/').skip(1).map(|(at, _)| PARENT[..at].to_owned());
@@ -215,7 +216,7 @@ pub(crate) fn tree(nodes: usize) -> Tree {
     tree
 }
 
-/// The time, which stands still.
+/// The monotonic time, which never advances.
 pub(crate) const NOW: Time = Time(1_000_000_000);
-/// The wall time, which stands still, too.
+/// The wall time, which never advances.
 pub(crate) const WALL: WallTime = WallTime(1_700_000_000_000);

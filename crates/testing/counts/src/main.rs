@@ -1,11 +1,14 @@
-//! Runs the hot paths in batches, each in a process of its own, under an instruction counter.
+//! Runs the hot paths in batches, each in its own process, under an instruction counter.
 //!
-//! `counts list` prints the batches with their numbers of operations. `counts run NAME` prepares
-//! one, runs it inside [`measured`], and checks the result. `cargo xtask counts` runs them under
-//! valgrind, which counts only in that function, and compares the results with `baseline.txt`.
+//! `counts list` prints the batches with their numbers of operations. `counts run NAME` prepares a
+//! batch, runs it inside [`measured`], and checks the result. `cargo xtask counts` runs all batches
+//! under valgrind, which counts only in that function, and compares the results with
+//! `baseline.txt`.
 //!
-//! Guarantee: no batch has a clock, entropy, a thread or I/O, so the same program always gives the
-//! same count.
+//! # Invariants
+//! - No batch uses a clock, entropy, a thread or I/O, so the same program always gives the same
+//!   count.
+//! - A batch that did not do its work fails its check.
 
 mod apply;
 mod batch;

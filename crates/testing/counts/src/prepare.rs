@@ -1,5 +1,5 @@
-//! Turns requests into transactions. They are checked against the tree and against everything that
-//! is not applied yet.
+//! Turns requests into transactions. Each request is validated against the tree and against all
+//! transactions that are not applied yet.
 
 use crate::batch::{Batch, Benchmark};
 use crate::house::{NOW, WALL, tree};
@@ -106,6 +106,6 @@ fn open_session(tree: &mut Tree) {
 
 /// The number of nodes in the tree.
 const NODES: usize = 10_000;
-/// How many requests are prepared together.
+/// The number of requests that are prepared together.
 const ROUND: usize = 50;
 const SESSION: SessionId = SessionId(0x0100_0000_0000_0001);

@@ -71,7 +71,7 @@ impl Request {
     }
 }
 
-/// So many frames, one for each node from number 0 on.
+/// Returns `count` frames, one for each node, starting at number 0.
 pub(crate) fn frames(request: Request, count: usize) -> Vec<u8> {
     let mut out = Vec::new();
     (0..count).for_each(|number| request.frame(1, number, &mut out));

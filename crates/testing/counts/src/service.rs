@@ -1,5 +1,5 @@
-//! Serves clients that change no data: reads, events and sessions. Frames go in, and the bytes of
-//! replies come out.
+//! Batches that serve clients: reads, watch events and sessions. The input is request frames, and
+//! the output is the bytes of the replies.
 
 use crate::batch::{Batch, Benchmark};
 use crate::house::House;
@@ -22,7 +22,7 @@ const LISTS: usize = 10;
 const WATCHERS: usize = 1000;
 const SESSIONS: usize = 500;
 
-/// The reads of one client, in a pipeline.
+/// The pipelined reads of one client.
 struct Reading {
     house: House,
     slot: usize,
@@ -39,14 +39,14 @@ fn reading(request: Request, nodes: usize, count: usize) -> Box<dyn Batch> {
         .map(|round| {
             let mut bytes = Vec::new();
             for number in round * each..(round + 1) * each {
-                // Clients choose nodes that are far from each other, and so does this.
+                // Real clients read nodes that are far apart, so the batch does too.
                 request.frame(1, number * STRIDE % nodes, &mut bytes);
             }
             bytes
         })
         .collect();
     let mut reading = Reading { house, slot, rounds, each, sent: 0 };
-    reading.run(); // buffers have their size
+    reading.run(); // warms up the buffers
     reading.sent = 0;
     Box::new(reading)
 }
@@ -102,7 +102,7 @@ impl Batch for FanOut {
     }
 }
 
-/// Sessions that are opened and closed, some of them together, each on its own connection.
+/// Sessions that are opened and closed in groups, each on its own connection.
 struct Sessions {
     house: House,
     connect: Vec<u8>,
@@ -146,9 +146,9 @@ impl Batch for Sessions {
     }
 }
 
-/// How many requests of one client arrive together.
+/// The number of pipelined requests of one client.
 const PIPELINED: usize = 20;
-/// The distance between two nodes. It has no divisor in common with [`NODES`], so every node has
-/// its turn.
+/// The distance between two consecutively read nodes. It is coprime with [`NODES`], so the sequence
+/// covers every node.
 const STRIDE: usize = 3779;
 const TOGETHER: usize = 50;

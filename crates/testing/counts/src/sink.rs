@@ -1,4 +1,5 @@
-//! A disk that takes everything and keeps only the lengths, so that only our own work is counted.
+//! A disk that accepts all writes and stores only file lengths, so that only Quorate's own work is
+//! counted.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;

@@ -1,5 +1,5 @@
-//! Writes from end to end: frames go in, are prepared, logged and applied, and the bytes of replies
-//! come out.
+//! End-to-end writes: request frames are decoded, prepared, logged and applied, and the replies are
+//! encoded.
 
 use crate::batch::{Batch, Benchmark};
 use crate::house::House;

@@ -1,5 +1,6 @@
-//! Real database servers, each with a folder of its own. They listen on a socket in this folder alone,
-//! and end with their [`Server`], or with this process if that is killed.
+//! Runs real database servers, each in its own directory. By default a server listens only on a
+//! Unix socket in that directory. It stops when its [`Server`] is dropped or this process is
+//! killed.
 
 mod bouncer;
 mod standby;
@@ -15,18 +16,18 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
-/// Which software.
+/// The database product.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// The newest release that is installed.
+    /// PostgreSQL, in the newest installed release.
     Postgres,
-    /// As Debian has it.
+    /// MariaDB, from Debian's package.
     MariaDb,
-    /// From `.ci/install --full`.
+    /// MySQL, installed by `.ci/install --full`.
     MySql,
 }
 
-/// A database server of its own.
+/// A private database server for a test.
 #[derive(Debug)]
 pub struct Server {
     kind: Kind,
@@ -34,26 +35,26 @@ pub struct Server {
     /// `None` between [`Server::kill`] and [`Server::start_again`].
     process: Option<Child>,
     settings: Vec<String>,
-    /// PostgreSQL's names its socket, too.
+    /// The TCP port. PostgreSQL also uses it in the name of its Unix socket.
     port: u16,
 }
 
 impl Server {
-    /// Starts an empty server, with settings as on its command line. Its disk need not be safe: it does
-    /// not sync, unless the settings say so.
+    /// Starts an empty server, with `settings` as command-line arguments. The server does not fsync
+    /// unless the settings enable it.
     ///
     /// # Errors
-    /// If it is not installed, or does not answer in time.
+    /// If the database is not installed, or does not respond in time.
     pub fn start(kind: Kind, settings: &[&str]) -> Result<Server> {
         let mut server = Server::new(kind, settings)?;
         server.start_again()?;
         Ok(server)
     }
 
-    /// Makes an empty server that does not run yet.
+    /// Creates an empty server without starting it.
     ///
     /// # Errors
-    /// If it is not installed.
+    /// If the database is not installed.
     pub fn new(kind: Kind, settings: &[&str]) -> Result<Server> {
         let (template, directory) = (template(kind)?, directory()?);
         let copy = Command::new("cp")
@@ -66,7 +67,7 @@ impl Server {
         Ok(Server { kind, directory, process: None, settings, port: POSTGRES_PORT })
     }
 
-    /// Has it listen at this port of loopback, too, from its next start on.
+    /// Makes the server also listen on this loopback port, from its next start on.
     pub fn listen_at(&mut self, port: u16) {
         self.port = port;
         let settings = match self.kind {
@@ -85,11 +86,11 @@ impl Server {
         self.settings.extend(settings);
     }
 
-    /// Puts a file into its folder, which nobody else can read. Settings find it by its name, and
-    /// MariaDB's by its path.
+    /// Writes a file that only the server's user can read into the data directory. PostgreSQL's
+    /// settings refer to it by name, MariaDB's by path.
     ///
     /// # Errors
-    /// If the disk fails.
+    /// If the file cannot be written.
     pub fn put(&self, name: &str, text: &str) -> Result<PathBuf> {
         let path = self.data().join(name);
         fs::write(&path, text)?;
@@ -100,15 +101,15 @@ impl Server {
         Ok(path)
     }
 
-    /// Starts it again with its data.
+    /// Starts the server with its existing data.
     ///
     /// # Errors
-    /// If it does not answer in time.
+    /// If the server does not respond in time.
     pub fn start_again(&mut self) -> Result<()> {
         let (data, socket) = (self.data(), self.socket());
         let mut command = match self.kind {
             Kind::Postgres => {
-                // The lock of one that was killed names a process that may exist again.
+                // The lock file of a killed server holds a pid that may have been reused.
                 let _ = fs::remove_file(data.join("postmaster.pid"));
                 let mut command = as_its_user(&postgres_programs()?.join("postgres"));
                 command.args([
@@ -153,7 +154,7 @@ impl Server {
         self.directory.path().join("data")
     }
 
-    /// Where it listens: PostgreSQL in a folder, MariaDB at a file.
+    /// The Unix socket: a directory for PostgreSQL, a file for MariaDB and MySQL.
     #[must_use]
     pub fn socket(&self) -> PathBuf {
         match self.kind {
@@ -162,7 +163,7 @@ impl Server {
         }
     }
 
-    /// What a Rust client needs to reach a database of it.
+    /// The connection string with which a Rust client reaches `database` on this server.
     #[must_use]
     pub fn parameters(&self, database: &str) -> String {
         match self.kind {
@@ -177,7 +178,7 @@ impl Server {
         }
     }
 
-    /// The command that runs SQL, as a line for a shell, up to the SQL itself.
+    /// The shell command that runs SQL on this server. The caller appends the SQL.
     ///
     /// # Errors
     /// If the client is not installed.
@@ -196,10 +197,10 @@ impl Server {
         })
     }
 
-    /// Runs SQL, and returns what it prints.
+    /// Runs SQL, and returns its output.
     ///
     /// # Errors
-    /// If the server refuses it.
+    /// If the server rejects the SQL.
     pub fn run(&self, sql: &str) -> Result<String> {
         let output =
             Command::new("sh").args(["-c", &format!("{} \"$0\"", self.client()?), sql]).output()?;
@@ -207,10 +208,10 @@ impl Server {
         Ok(String::from_utf8(output.stdout)?.trim().to_owned())
     }
 
-    /// Kills it. What it has not written is lost.
+    /// Kills the server. Data that it has not written is lost.
     ///
     /// # Errors
-    /// If it was killed already.
+    /// If the server is not running.
     pub fn kill(&mut self) -> Result<()> {
         let mut process = self.process.take().context("it does not run")?;
         process.kill()?;
@@ -218,19 +219,19 @@ impl Server {
         Ok(())
     }
 
-    /// Has it run on these cores only, in the form of `taskset`: a list such as `0,2-3`.
+    /// Pins the server to these cores, given as a `taskset` list such as `0,2-3`.
     ///
     /// # Errors
-    /// If it does not run, or the machine lacks them.
+    /// If the server is not running, or the machine does not have these cores.
     pub fn keep_to(&self, cores: &str) -> Result<()> {
         let process = self.process.as_ref().context("it does not run")?;
         keep_to(process.id(), cores)
     }
 
-    /// Has it stand still, or go on.
+    /// Pauses the server with SIGSTOP, or resumes it with SIGCONT.
     ///
     /// # Errors
-    /// If it does not run.
+    /// If the server is not running.
     pub fn pause(&self, stands_still: bool) -> Result<()> {
         self.signal(if stands_still { Signal::STOP } else { Signal::CONT })
     }
@@ -244,7 +245,7 @@ impl Server {
 
 impl Drop for Server {
     fn drop(&mut self) {
-        // PostgreSQL ends its connections and itself at once.
+        // On SIGINT, PostgreSQL closes its connections and exits at once.
         let _ = self.signal(Signal::CONT);
         let _ = self.signal(if self.kind == Kind::Postgres { Signal::INT } else { Signal::KILL });
         if let Some(process) = &mut self.process {
@@ -253,17 +254,18 @@ impl Drop for Server {
     }
 }
 
-/// Has a process run on these cores only, with all threads that it has, and all that come.
+/// Pins a process to these cores, with all its current and future threads.
 ///
 /// # Errors
-/// If there is no such process, or the machine lacks them.
+/// If the process does not exist, or the machine does not have these cores.
 pub fn keep_to(process: u32, cores: &str) -> Result<()> {
     let output = Command::new("taskset").args(["-acp", cores, &process.to_string()]).output()?;
     ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     Ok(())
 }
 
-/// An empty data folder, which is made once for each release and user. Making one takes seconds.
+/// An initialized, empty data directory. Creating one takes seconds, so this is done once for each
+/// release and user.
 fn template(kind: Kind) -> Result<PathBuf> {
     let version = match kind {
         Kind::Postgres => Command::new(postgres_programs()?.join("postgres")).arg("-V").output(),
@@ -314,7 +316,7 @@ fn template(kind: Kind) -> Result<PathBuf> {
     };
     let output = command.output()?;
     ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    // Another process may have been faster.
+    // Another process may have created the template first.
     if let Err(error) = fs::rename(&data, &place) {
         ensure!(place.exists(), "{}: {error}", place.display());
     }
@@ -331,7 +333,7 @@ fn mysqld(kind: Kind) -> Result<PathBuf> {
     Ok(if kind == Kind::MySql { crate::cache()?.join("mysql/bin/mysqld") } else { MARIADB.into() })
 }
 
-/// Where Debian keeps the programs of the newest release.
+/// The directory in which Debian installs the programs of the newest PostgreSQL release.
 fn postgres_programs() -> Result<PathBuf> {
     let releases = fs::read_dir(POSTGRES).context("PostgreSQL is not installed")?;
     let releases = releases.flatten().map(|entry| entry.path());
@@ -341,7 +343,8 @@ fn postgres_programs() -> Result<PathBuf> {
     Ok(releases.max_by_key(version).context(POSTGRES)?.join("bin"))
 }
 
-/// The user and group that Debian has made for it, if this process is root: PostgreSQL refuses that.
+/// The uid and gid of Debian's `postgres` user if this process is root, because PostgreSQL refuses
+/// to run as root.
 fn postgres_user() -> Result<Option<(u32, u32)>> {
     if !geteuid().is_root() {
         return Ok(None);
@@ -353,7 +356,8 @@ fn postgres_user() -> Result<Option<(u32, u32)>> {
     Ok(Some((id("-u")?, id("-g")?)))
 }
 
-/// A server that ends with this process.
+/// A command for a server program that is killed when this process exits. If this process is root,
+/// PostgreSQL and PgBouncer run as the `postgres` user.
 fn as_its_user(program: &Path) -> Command {
     let mut command = Command::new("setpriv");
     command.args(["--pdeathsig", "KILL"]);
@@ -377,5 +381,5 @@ const MARIADB_SETTINGS: [&str; 7] = [
     "--performance-schema=0",
     "--max-connections=400",
 ];
-/// How long one may take to start on a busy machine.
+/// How long a server may take to start on a busy machine.
 const START_TIME_MAX: Duration = Duration::from_secs(60);

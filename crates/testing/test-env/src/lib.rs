@@ -1,5 +1,5 @@
-//! Finds the programs that tests start: the `quorate` binary, ZooKeeper, and what `.ci/install` has
-//! installed.
+//! Finds the programs that tests start: the `quorate` binary, ZooKeeper, and the tools that
+//! `.ci/install` installs. [`databases`] runs real database servers.
 
 pub mod databases;
 use anyhow::{Context, Result, ensure};
@@ -13,7 +13,7 @@ pub fn repository() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../..")
 }
 
-/// The directory into which `.ci/install` puts what no package manager of the system owns.
+/// The directory into which `.ci/install` puts software that is not a system package.
 ///
 /// # Errors
 /// If neither `QUORATE_CACHE` nor `HOME` is set.

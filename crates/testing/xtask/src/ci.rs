@@ -29,7 +29,7 @@ pub(crate) fn run(flags: &[&str]) -> Result<()> {
     let start = Instant::now();
     let (mut built, mut failures) = (Vec::new(), Vec::new());
     for group in chosen.chunk_by(|a, b| a.group.is_some() && a.group == b.group) {
-        // No step may run the binary of an earlier change.
+        // Build first, so that no step runs a stale binary.
         for binary in group.iter().filter_map(|step| step.binary) {
             if !built.contains(&binary) {
                 perform(&binary.build())?;
@@ -112,7 +112,7 @@ impl<'a> Options<'a> {
     }
 }
 
-/// Runs steps at the same time, and prints the output of each in one piece.
+/// Runs steps concurrently, and prints the output of each step in one piece.
 fn perform_together(steps: &[Step]) -> Vec<Result<()>> {
     if let [step] = steps {
         return vec![perform(step)];

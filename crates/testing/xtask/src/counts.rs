@@ -1,17 +1,17 @@
 //! Compares the instruction counts of the hot paths with the baseline in the repository.
 //!
-//! `crates/testing/counts` is built like the product, and runs under callgrind, with one process for
-//! each batch. The instructions inside its function `measured` are divided by the number of
+//! `crates/testing/counts` is built like the product, and runs under callgrind, with one process
+//! for each batch. The instructions inside its function `measured` are divided by the number of
 //! operations in the batch. A batch fails if it differs from the baseline by more than
-//! [`TOLERANCE_PERCENT`], even if it has become faster: with a baseline that is too high, the next
-//! change for the worse would not be noticed.
+//! [`TOLERANCE_PERCENT`], even if it has become faster, because a baseline that is too high would
+//! hide the next regression.
 
 use crate::tree;
 use anyhow::{Context, Result, bail};
 use std::path::PathBuf;
 use std::process::Command;
 
-/// By how many percent a count may differ.
+/// The allowed deviation from the baseline, in percent.
 const TOLERANCE_PERCENT: f64 = 2.0;
 const BASELINE: &str = "crates/testing/counts/baseline.txt";
 
@@ -24,7 +24,7 @@ pub(crate) fn run(args: &[&str]) -> Result<()> {
     if let Some(unknown) = only.iter().find(|name| !names.contains(name)) {
         bail!("no such batch: {unknown}; there are: {}", names.join(", "));
     }
-    let text = std::fs::read_to_string(BASELINE).unwrap_or_default(); // there may be none yet
+    let text = std::fs::read_to_string(BASELINE).unwrap_or_default(); // it may not exist yet
     let old = Baseline::parse(&text)?;
     let mut new = Baseline { made_with: tools()?, counts: Vec::new() };
     let mut complaints = Vec::new();
@@ -91,8 +91,8 @@ fn complaint(name: &str, difference: Option<f64>) -> Option<String> {
     }
 }
 
-/// The versions of the compiler and of everything else that decides how many instructions the same
-/// source needs. The processor does not matter: valgrind shows programs a virtual one, with the
+/// The versions of the compiler and of everything else that affects the instruction count of the
+/// same source. The processor model does not matter: valgrind presents a virtual processor with the
 /// newest features that it supports.
 fn tools() -> Result<String> {
     let rustc = output(Command::new("rustc").arg("--version"))?;
@@ -105,10 +105,10 @@ fn tools() -> Result<String> {
     Ok(parts.join(", ") + kind)
 }
 
-/// The program with the batches.
+/// The program that runs the batches.
 struct Counter {
     program: PathBuf,
-    /// The folder in which callgrind's files remain, for a closer look.
+    /// The directory in which callgrind's output files are kept for inspection.
     folder: PathBuf,
 }
 
@@ -140,8 +140,8 @@ impl Counter {
         list.lines().map(batch).collect()
     }
 
-    /// The number of instructions for each operation. The environment is empty, since it lies on
-    /// the stack and would move everything below it.
+    /// The number of instructions per operation. The environment is cleared, because it is stored
+    /// on the stack and its size would shift all stack addresses.
     fn count(&self, batch: &Batch) -> Result<f64> {
         let file = self.folder.join(&batch.name).with_extension("out");
         output(
@@ -159,7 +159,7 @@ impl Counter {
     }
 }
 
-/// The sum at the end of a callgrind file.
+/// The total at the end of a callgrind file.
 fn total(text: &str) -> Result<f64> {
     let line = text.lines().rev().find_map(|line| line.strip_prefix("totals:"));
     let total: f64 = line.context("no totals")?.trim().parse()?;
@@ -178,7 +178,7 @@ fn output(command: &mut Command) -> Result<String> {
     Ok(String::from_utf8(run.stdout)?)
 }
 
-/// The counts in the repository, and the tools with which they were made.
+/// The counts in the repository, and the tool versions that produced them.
 #[derive(Debug, Default, PartialEq)]
 struct Baseline {
     made_with: String,

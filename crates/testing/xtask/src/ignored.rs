@@ -1,9 +1,9 @@
 //! `cargo xtask ignored GROUP`: runs the tests that `cargo test` skips.
 //!
 //! A test that needs more than Rust has an attribute such as `#[ignore = "needs ZooKeeper, root"]`,
-//! and fails if it is run without what it needs. A test that takes too long for the gate has the
-//! reason `slow`, or `needs ZooKeeper; slow`. The reason alone decides in which groups a test runs,
-//! and every ignored test is in at least one.
+//! and fails if it is run without these prerequisites. A test that takes too long for the gate has
+//! the reason `slow`, or `needs ZooKeeper; slow`. The reason alone determines the groups in which a
+//! test runs, and every ignored test is in at least one group.
 
 use crate::tree;
 use anyhow::{Context, Result, bail, ensure};
@@ -35,7 +35,7 @@ pub(crate) fn run(args: &[&str]) -> Result<()> {
     Ok(())
 }
 
-/// Complains about a reason that would leave its test in no group.
+/// Reports an ignore reason that would leave its test in no group.
 pub(crate) fn check(complaints: &mut Vec<String>) {
     complaints.extend(all().err().map(|error| format!("{error:#}")));
 }
@@ -93,7 +93,7 @@ const NEWEST_ZOOKEEPER: &str = "ZooKeeper 3.9";
 /// `.ci/previous-release` builds it.
 const PREVIOUS_RELEASE: &str = "the previous release";
 
-/// What a machine has after `.ci/install --full`.
+/// The prerequisites that a machine has after `.ci/install --full`.
 const NEEDS: [&str; 12] = [
     PREVIOUS_RELEASE,
     "ZooKeeper",

@@ -1,4 +1,4 @@
-//! The table of allowed dependencies between the crates of the workspace. A new one needs a
+//! The table of allowed dependencies between the crates of the workspace. Adding one is a design
 //! decision.
 
 /// Each crate with the crates of the workspace that it may use, in the order of the layers.

@@ -1,13 +1,13 @@
-//! Mutants: known bugs that are put into a copy of the tree, one at a time. Each must make a test
-//! fail.
+//! Mutants: known bugs that are injected into a copy of the source tree, one at a time. Each must
+//! make a test fail.
 //!
-//! A `mutants.txt` beside a crate's sources lists them in blocks. `name:` and `file:` come first.
-//! `old:` is a text that the file must have exactly once, and `new:` replaces it; `\n` stands for a
-//! new line in both. `caught by:` says which tests nextest has to run. If there are several such
-//! lines, each must fail.
+//! A `mutants.txt` next to a crate's sources lists them in blocks. A block starts with `name:` and
+//! `file:`. `old:` is a text that must occur exactly once in the file, and `new:` replaces it; in
+//! both, `\n` means a newline. `caught by:` selects the tests that nextest runs. If there are
+//! several such lines, each selection must fail.
 //!
-//! The copy is built in a target directory of its own. Cargo does not tell the
-//! two trees apart by their paths, and could otherwise take a mutant for the real code.
+//! The copy is built in its own target directory. Cargo does not distinguish the two trees by their
+//! paths, and could otherwise use a mutant's build for the real code.
 
 use crate::tree;
 use anyhow::{Context, Result, bail, ensure};
@@ -26,7 +26,7 @@ struct Mutant {
     caught_by: Vec<String>,
 }
 
-/// Runs all mutants, those that are named, or with `--of CRATE` those that a crate lists.
+/// Runs all mutants, the named mutants, or with `--of CRATE` the mutants that a crate lists.
 pub(crate) fn run(words: &[&str]) -> Result<()> {
     let mutants = choose(words)?;
     let (copy, _lock) = copy_tree()?;
@@ -80,8 +80,8 @@ fn all() -> Result<Vec<Mutant>> {
     Ok(mutants)
 }
 
-/// Complains about each mutant that has no place in the code any more. A change of the code can
-/// take it away, and the mutants themselves run only in the full tier.
+/// Reports each mutant that no longer applies to the code. Any code change can cause that, and the
+/// mutants themselves run only in the full tier.
 pub(crate) fn check(complaints: &mut Vec<String>) -> Result<()> {
     for mutant in all()? {
         if let Err(error) = place(&tree::text(Path::new(&mutant.file))?, &mutant) {
@@ -91,7 +91,7 @@ pub(crate) fn check(complaints: &mut Vec<String>) -> Result<()> {
     Ok(())
 }
 
-/// The text with the mutant in it.
+/// The source text with the mutant applied.
 fn place(text: &str, mutant: &Mutant) -> Result<String> {
     if text.matches(&mutant.old).count() != 1 {
         bail!("the old text must stand exactly once in {}", mutant.file);
@@ -113,7 +113,7 @@ fn is_caught(copy: &Path, mutant: &Mutant) -> Result<bool> {
 /// Whether the tests pass. It is an error if the mutant does not build, or if no test runs.
 fn survives(copy: &Path, tests: &str) -> Result<bool> {
     let nextest = format!("cargo nextest run --cargo-profile {} {tests}", profile(tests));
-    // The time of the build must not count, or a slow one would pass for a mutant that loops.
+    // The timeout excludes the build, or a slow build would look like a mutant that loops.
     let run = format!("timeout {SECONDS_MAX} {nextest} --max-fail 1:immediate");
     let output = tree::command("sh")
         .args(["-c", &format!("{nextest} --no-run && {run}")])
@@ -138,14 +138,15 @@ fn profile(tests: &str) -> &'static str {
 /// The packages whose tests run many seeds.
 const SIMULATORS: [&str; 2] = ["protocol-sim", "sim"];
 
-/// The exit code of nextest.
+/// The exit code of nextest if tests failed.
 const TESTS_FAILED: i32 = 100;
-/// The exit code of `timeout`.
+/// The exit code of `timeout` if the time limit was reached.
 const TIMED_OUT: i32 = 124;
-/// How long a mutant may run, in seconds. It may loop for ever, and then counts as caught.
+/// How long a mutant may run, in seconds. A mutant that loops forever counts as caught.
 const SECONDS_MAX: u32 = 300;
 
-/// Updates the copy of all tracked and new files below `target`, and locks it against a second run.
+/// Updates the copy of all tracked and new files below `target`, and locks it against a concurrent
+/// run.
 fn copy_tree() -> Result<(PathBuf, File)> {
     let copy = std::path::absolute(tree::target().join("mutants/tree"))?;
     fs::create_dir_all(&copy)?;
@@ -160,9 +161,9 @@ fn copy_tree() -> Result<(PathBuf, File)> {
     Ok((copy, lock))
 }
 
-/// Makes `to` hold exactly these files of `from`. Equal files keep their times, so that cargo does
-/// not build them again. Others get the current time: with that of the original, cargo would keep
-/// what it built from the last mutant.
+/// Makes `to` contain exactly these files of `from`. Unchanged files keep their modification times,
+/// so that cargo does not rebuild them. Changed files get the current time: with the time of the
+/// original, cargo would keep its build of the last mutant.
 fn mirror(from: &Path, names: &BTreeSet<&Path>, to: &Path) -> Result<()> {
     for path in tree::files(to, "")? {
         if !names.contains(path.strip_prefix(to)?) {
@@ -181,8 +182,8 @@ fn mirror(from: &Path, names: &BTreeSet<&Path>, to: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Reads the blocks, which are separated by empty lines. The text of a field is behind its name, or
-/// on the lines after it, up to the next field.
+/// Parses the blocks, which are separated by empty lines. The text of a field follows its name, on
+/// the same line or on the next lines, up to the next field.
 fn parse(text: &str) -> Result<Vec<Mutant>> {
     let mut mutants = Vec::new();
     for block in text.split("\n\n").filter(|b| b.lines().any(|l| l.starts_with("name:"))) {

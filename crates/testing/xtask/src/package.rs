@@ -1,8 +1,9 @@
-//! `cargo xtask package`: a Debian package and an archive, in `target/package`.
+//! `cargo xtask package`: builds a Debian package and an archive in `target/package`.
 //!
-//! It builds the binary, has it print its manual and completions, and adds the files of
-//! `packaging/` and the licences of everything that is in the binary. Guarantee: the same commit,
-//! toolchain and folder give the same bytes, for all times in the files are the commit's.
+//! The task builds the binary, runs it to generate the manual and the shell completions, and adds
+//! the files of `packaging/` and the licences of all linked crates. The build is reproducible: the
+//! same commit, toolchain and directory give the same bytes, because all file timestamps are set to
+//! the commit time.
 
 mod notices;
 
@@ -13,7 +14,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// Makes both packages. With `--binary PATH` that binary is packed, and none is built.
+/// Builds both packages. With `--binary PATH`, packs that binary instead of building one.
 pub(crate) fn run(args: &[&str]) -> Result<()> {
     let epoch = output(Command::new("git").args(["log", "-1", "--format=%ct"]))?;
     let epoch = std::env::var("SOURCE_DATE_EPOCH").unwrap_or_else(|_| epoch.trim().to_owned());
@@ -40,7 +41,7 @@ fn build(epoch: &str) -> Result<PathBuf> {
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let mut command = tree::command(cargo);
     command.args(["build", "--release", "--locked", "-p", "quorate"]);
-    // Operators need the names of functions in backtraces and profiles.
+    // Operators need function names in backtraces and profiles.
     command.args(["--config", "profile.release.package.quorate.strip=false"]);
     // Packages must also run on a glibc that is older than this machine's.
     command.env("QUORATE_PORTABLE", "1");
@@ -50,7 +51,7 @@ fn build(epoch: &str) -> Result<PathBuf> {
     Ok(target.join("release/quorate"))
 }
 
-/// A folder that becomes the root of the package.
+/// A staging directory that becomes the root of the package.
 struct Stage(PathBuf);
 
 impl Stage {
@@ -62,7 +63,7 @@ impl Stage {
         Ok(Stage(root))
     }
 
-    /// Makes the folder of a file, and returns the file's path.
+    /// Creates the parent directory of a file, and returns the file's path.
     fn path(&self, name: &str) -> Result<PathBuf> {
         let path = self.0.join(name);
         fs::create_dir_all(path.parent().context("a file lies in a folder")?)?;
@@ -81,7 +82,7 @@ impl Stage {
         self.write(name, &bytes, mode)
     }
 
-    /// Writes a file as gzip, which Debian wants for manuals and changelogs.
+    /// Writes a gzip-compressed file, as Debian requires for manuals and changelogs.
     fn zip(&self, name: &str, bytes: &[u8]) -> Result<()> {
         self.write(name, bytes, PLAIN)?;
         output(Command::new("gzip").args(["-9nf"]).arg(self.0.join(name))).map(drop)
@@ -144,8 +145,9 @@ fn pack_deb(stage: &Stage, version: &str, epoch: &str, to: &Path) -> Result<()> 
     Ok(())
 }
 
-/// The archive has the folders `bin`, `conf`, `share` and `lib`, so it runs from where it is
-/// unpacked. Its configuration is a sample, for the folders in it are those of the Debian package.
+/// The archive has the directories `bin`, `conf`, `share` and `lib`, so it runs wherever it is
+/// unpacked. Its configuration is only a sample, because it names the directories of the Debian
+/// package.
 fn pack_archive(stage: &Stage, version: &str, epoch: &str, to: &Path) -> Result<()> {
     let name = format!("quorate-{version}");
     let tar = to.with_extension("");
@@ -158,7 +160,7 @@ fn pack_archive(stage: &Stage, version: &str, epoch: &str, to: &Path) -> Result<
     output(Command::new("gzip").args(["-9nf"]).arg(&tar)).map(drop)
 }
 
-/// The size of all files below a folder, each in whole KiB.
+/// The total size of the files below a directory, each rounded up to whole KiB.
 fn size_of(folder: &Path) -> Result<u64> {
     let mut size = 0;
     for entry in fs::read_dir(folder)? {
@@ -169,7 +171,7 @@ fn size_of(folder: &Path) -> Result<u64> {
     Ok(size)
 }
 
-/// The newest version of glibc that the binary has symbols of.
+/// The newest glibc version whose symbols the binary uses.
 fn glibc_of(binary: &[u8]) -> String {
     const MARK: &[u8] = b"GLIBC_2.";
     let versions = binary.windows(MARK.len()).enumerate().filter(|(_, window)| *window == MARK);
@@ -180,7 +182,7 @@ fn glibc_of(binary: &[u8]) -> String {
     format!("2.{}", minor.max().unwrap_or(0))
 }
 
-/// Runs a program, and returns what it printed.
+/// Runs a program, and returns its standard output.
 fn output(command: &mut Command) -> Result<String> {
     let name = command.get_program().to_string_lossy().into_owned();
     let output = command.stderr(std::process::Stdio::inherit()).output().context(name.clone())?;
@@ -192,10 +194,10 @@ fn output(command: &mut Command) -> Result<String> {
 
 const PLAIN: u32 = 0o644;
 const PROGRAM: u32 = 0o755;
-/// The names of ZooKeeper's scripts that the binary answers to.
+/// The names of the ZooKeeper scripts that the binary emulates.
 const SCRIPTS: [&str; 5] =
     ["zkServer.sh", "zkCli.sh", "zkCleanup.sh", "zkTxnLogToolkit.sh", "zkSnapShotToolkit.sh"];
-/// Files of `packaging/`, and where they go.
+/// Files of `packaging/`, and their paths in the package.
 const FILES: [(&str, &str); 6] = [
     ("zoo.cfg", "etc/quorate/zoo.cfg"),
     ("zookeeper-env.sh", "etc/quorate/zookeeper-env.sh"),

@@ -1,4 +1,4 @@
-//! Quotes of transcripts in the docs: a page must show exactly what the transcript has.
+//! Quotes of transcripts in the docs: a page must show exactly the text of the transcript.
 //!
 //! A block that begins with ` ```text PATH > COMMAND ` holds the text that follows this command in
 //! that file, up to the next command. `cargo xtask quotes` writes such blocks, and `tidy` checks
@@ -36,7 +36,7 @@ pub(crate) fn write() -> Result<()> {
     Ok(())
 }
 
-/// The page with the right text in its quotes.
+/// The page with its quotes updated from the transcripts.
 fn filled(page: &str) -> Result<String> {
     let mut text = String::with_capacity(page.len());
     let mut lines = page.lines();

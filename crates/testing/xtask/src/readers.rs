@@ -1,11 +1,11 @@
-//! Checks that readers on different cores do not wait for each other.
+//! Checks that readers on different cores do not contend for cache lines.
 //!
-//! The server's test `readers` runs two readers, from socket to socket. Each has a thread of its
-//! own, and runs between two marks. valgrind's tool lackey prints every memory access, and this
-//! module sorts them by reader and cache line. A line that one reader writes and the other one
-//! reads would travel between their cores with every request, so there must be none. Lines are
-//! taken in pairs, since processors fetch them so. With `--scale` the same test measures the time
-//! of two readers against one.
+//! The server's test `readers` runs two readers, from socket to socket. Each has its own thread,
+//! and runs between two marks. valgrind's tool lackey prints every memory access, and this module
+//! groups the accesses by reader and cache line. A line that one reader writes and the other reads
+//! would bounce between their cores with every request, so no such line may exist. Lines are
+//! treated in pairs, because processors prefetch adjacent lines. With `--scale` the same test
+//! compares the time of two readers with that of one.
 
 use crate::tree;
 use anyhow::{Context, Result, bail};
@@ -17,7 +17,7 @@ const TEST: &str = "readers_beside_each_other_are_all_answered";
 const LINE_SHIFT: u32 = 7;
 const MARK_SIZE: u64 = 128;
 const READERS: usize = 2;
-/// A reader touches at least so many lines. With fewer, the marks or the test are wrong.
+/// The minimum number of lines that a reader touches. With fewer, the marks or the test are wrong.
 const LINES_MIN: usize = 50;
 
 pub(crate) fn run(args: &[&str]) -> Result<()> {
@@ -77,8 +77,8 @@ fn lines() -> Result<()> {
     Ok(())
 }
 
-/// The program with the server's own tests. It is built like all tests, so mostly it exists
-/// already.
+/// The path of the server's test binary. It is built with the same options as all tests, so it
+/// usually exists already.
 fn server_tests() -> Result<String> {
     let output = tree::command("cargo")
         .args(["test", "--quiet", "--workspace", "--lib", "--no-run", "--message-format=json"])
@@ -101,7 +101,7 @@ struct Touch {
     seen: Option<u64>,
 }
 
-/// A line that one reader writes and the other one reads, and the two instructions.
+/// A cache line that one reader writes and the other reads, and the two instructions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Shared {
     line: u64,
@@ -111,7 +111,7 @@ struct Shared {
 
 #[derive(Debug, Default)]
 struct Trace {
-    /// The address of the marks. Accesses do not count before it is known.
+    /// The address of the marks. Accesses are ignored until it is known.
     marks: Option<u64>,
     /// The path of the program, and its address in memory.
     program: (String, u64),
@@ -217,7 +217,8 @@ fn hex(text: &str) -> Option<u64> {
 mod tests {
     use super::{Shared, Trace};
 
-    /// The marks are at 0x1000; `first` is what reader 1 does, `second` what reader 2.
+    /// The marks are at 0x1000. `first` holds the accesses of reader 1, and `second` those of
+    /// reader 2.
     fn trace(first: &[&str], second: &[&str]) -> Trace {
         let mut trace = Trace::default();
         trace.take("readers: marks at 0x1000 program at 0x400000 /no/such/file\n");

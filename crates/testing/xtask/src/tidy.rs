@@ -1,5 +1,6 @@
-//! Checks that no compiler makes: headers and sizes of files, layers, banned words, rows of
-//! COMPAT.md, quotes, pages, places of mutants, and reasons of ignored tests.
+//! Checks that the compiler does not make: file headers and sizes, layers, banned words, rows of
+//! COMPAT.md, quotes, Markdown pages, whether mutants still apply, and the reasons of ignored
+//! tests.
 
 mod pages;
 
@@ -84,14 +85,15 @@ fn crate_folder(dir: &Path, complaints: &mut Vec<String>) -> Result<()> {
     Ok(())
 }
 
-/// The pages that the root folder must have.
+/// The pages that the root directory must contain.
 const PAGES: &[&str] =
     &["README.md", "ARCHITECTURE.md", "COMPAT.md", "CHANGELOG.md", "CONTRIBUTING.md", "LICENSE"];
 
-/// The most lines of a file before its tests.
+/// The maximum number of lines of a file, excluding its tests.
 const LINES_MAX: usize = 500;
 
-/// Words that no source may have: marks of unfinished work, and paths outside of the project.
+/// Strings that no source file may contain: markers of unfinished work, and paths outside of the
+/// project.
 const BANNED: &[&str] = &["TODO", "FIXME", "todo!(", "unimplemented!(", "/work/", "dbg!("];
 
 #[cfg(test)]

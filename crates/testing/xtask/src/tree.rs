@@ -1,24 +1,24 @@
-//! The project's files, for all tasks.
+//! Access to the project's files, for all tasks.
 
 use anyhow::{Context, Result};
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// The folder with the manifest of the workspace.
+/// The directory with the workspace manifest.
 pub(crate) fn root() -> PathBuf {
     let here = Path::new(env!("CARGO_MANIFEST_DIR"));
     here.ancestors().nth(3).expect("a crate lies three folders below the root").to_owned()
 }
 
-/// The folder in which cargo builds.
+/// Cargo's target directory.
 pub(crate) fn target() -> PathBuf {
     std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| "target".into(), PathBuf::from)
 }
 
-/// A program that runs cargo. It does not get the variables by which cargo describes this package to
-/// it: the build script of `ring` watches them, so all above that crate would be built again whenever a
-/// person runs cargo between two tasks.
+/// A command for a program that runs cargo. The environment variables that cargo sets for this
+/// package are removed. The build script of `ring` depends on them, so every crate that uses `ring`
+/// would otherwise be rebuilt whenever a developer runs cargo between two tasks.
 pub(crate) fn command(program: impl AsRef<OsStr>) -> Command {
     let mut command = Command::new(program);
     for (name, _) in std::env::vars_os() {
@@ -30,7 +30,7 @@ pub(crate) fn command(program: impl AsRef<OsStr>) -> Command {
     command
 }
 
-/// All files below `dir` whose names end with `suffix`, sorted, without the results of builds.
+/// All files below `dir` whose names end with `suffix`, sorted, excluding build output.
 pub(crate) fn files(dir: &Path, suffix: &str) -> Result<Vec<PathBuf>> {
     let mut found = Vec::new();
     let mut open = vec![dir.to_owned()];

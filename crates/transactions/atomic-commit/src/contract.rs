@@ -1,139 +1,142 @@
-//! What both roles are told, and what they command.
+//! The inputs and outputs of the coordinator and the participant.
 
 use base::{Lsn, NodeId};
 use std::time::Duration;
 
-/// How the outcome is found.
+/// The atomic commit protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Protocol {
     /// Two-phase commit with presumed abort.
     TwoPhase,
-    /// Three-phase commit with Skeen's termination protocol. It is right as long as nobody takes a
-    /// slow or unreachable process for a dead one.
+    /// Three-phase commit with Skeen's termination protocol. It is safe only as long as no slow or
+    /// unreachable process is mistaken for a crashed one.
     ThreePhase,
-    /// Two-phase commit whose outcome an ensemble keeps.
+    /// Two-phase commit with the outcome stored in an ensemble.
     Replicated,
 }
 
-/// One transaction, as one of its processes knows it.
+/// The configuration of one transaction at one of its processes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Config {
     /// This process.
     pub me: NodeId,
-    /// Who collects the votes.
+    /// The process that collects the votes.
     pub coordinator: NodeId,
-    /// Who votes.
+    /// The processes that vote.
     pub participants: Vec<NodeId>,
-    /// How the outcome is found.
+    /// The protocol that determines the outcome.
     pub protocol: Protocol,
-    /// How long a process waits for another one before it does something about it.
+    /// The timeout: how long a process waits for another process before it acts.
     pub patience: Duration,
 }
 
-/// What becomes of a transaction.
+/// The outcome of a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Outcome {
-    /// All of it happens.
+    /// All changes take effect.
     Commit,
-    /// Nothing of it happens.
+    /// No change takes effect.
     Abort,
 }
 
-/// How far a participant is.
+/// The progress of a participant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Stage {
-    /// It has not voted, and may still abort alone.
+    /// The participant has not voted, and may still abort unilaterally.
     Working,
-    /// It has voted yes, and is in doubt.
+    /// The participant has voted yes, and is in doubt.
     Prepared,
-    /// In three-phase commit: it knows that all have voted yes.
+    /// In three-phase commit: the participant knows that all have voted yes.
     PreCommitted,
-    /// It has learned the outcome.
+    /// The participant has learned the outcome.
     Finished(Outcome),
 }
 
-/// What the disk of a process has. A later record replaces the one before.
+/// The durable state of a process. Each record replaces the previous one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Record {
-    /// A participant is at this stage. Its part is durable with it, so that it can go both ways.
+    /// A participant is at this stage. Its changes become durable with the record, so that it can
+    /// still commit or roll back.
     Participant(Stage),
-    /// A coordinator has decided to commit, and not heard from all yet that they have.
+    /// A coordinator has decided to commit, and not all participants have acknowledged yet.
     Committed,
-    /// All have: nobody asks for this transaction any more.
+    /// All participants have acknowledged the commit, so none will ask about this transaction
+    /// again.
     Ended,
 }
 
-/// What processes say to each other.
+/// The messages between the processes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Message {
-    /// Make your part durable, and vote.
+    /// Asks a participant to make its changes durable and vote.
     Prepare,
-    /// Whether it is.
+    /// A participant's vote: whether its changes are prepared.
     Vote(bool),
-    /// In three-phase commit: all have voted yes.
+    /// In three-phase commit: all participants have voted yes.
     PreCommit,
-    /// It is noted.
+    /// Acknowledges [`Message::PreCommit`].
     PreCommitted,
-    /// This is the outcome.
+    /// Announces the outcome.
     Decision(Outcome),
-    /// It is durable here.
+    /// Acknowledges that the outcome is durable at the participant.
     Done,
-    /// From one who is in doubt: what do you know?
+    /// Asks for the receiver's state. Sent by a process that is in doubt.
     Inquiry,
-    /// That.
+    /// The response to [`Message::Inquiry`]: the sender's stage.
     Tells(Stage),
 }
 
-/// Facts.
+/// Events that the host reports to a state machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Input {
-    /// For the coordinator: the work is done, and the client wants it committed.
+    /// For the coordinator: the work is done, and the client requests a commit.
     Begin,
-    /// The client wants none of it, or a participant's work has failed.
+    /// The client requests a rollback, or a participant's work has failed.
     GiveUp,
-    /// A message came from this process.
+    /// A message arrived from another process.
     Received {
-        /// Who sent it. The host vouches for that.
+        /// The sender. The host guarantees that it is authentic.
         from: NodeId,
-        /// What it says.
+        /// The message.
         message: Message,
     },
     /// All records up to this one are durable.
     Durable(Lsn),
-    /// The ensemble has chosen this outcome, whoever has proposed it.
+    /// The ensemble has chosen this outcome, which any process may have proposed.
     Chosen(Outcome),
     /// The deadline has passed.
     TimerExpired,
 }
 
-/// Commands.
+/// Commands that the host must perform.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Output {
-    /// Write this record over the one before.
+    /// Write this record, replacing the previous one.
     Persist {
-        /// Its number. They begin at 1 in each life of a process.
+        /// The record's sequence number. Numbers start at 1 after every process start.
         lsn: Lsn,
-        /// All that the process has to remember.
+        /// The complete state that the process must remember.
         record: Record,
     },
     /// Send this message as soon as a record is durable.
     Send {
-        /// To whom.
+        /// The receiver.
         to: NodeId,
-        /// What to say.
+        /// The message.
         message: Message,
-        /// The record that must be durable before; [`Lsn::ZERO`] if none.
+        /// The record that must be durable first; [`Lsn::ZERO`] if none.
         after: Lsn,
     },
-    /// Have the ensemble choose this outcome, unless it has chosen one. Say [`Input::Chosen`].
+    /// Propose this outcome to the ensemble, which keeps an earlier choice if it has one. Report
+    /// the result with [`Input::Chosen`].
     Propose(Outcome),
-    /// Of the coordinator: tell the client as soon as a record is durable.
+    /// From the coordinator: respond to the client as soon as a record is durable.
     Answer {
-        /// What has become of its transaction.
+        /// The outcome of the client's transaction.
         outcome: Outcome,
-        /// The record that must be durable before.
+        /// The record that must be durable first.
         after: Lsn,
     },
-    /// Of a participant: its part is to be committed or rolled back now. Its locks end with that.
+    /// From a participant: commit or roll back its changes now. This releases its locks.
     Finish(Outcome),
 }

@@ -1,4 +1,5 @@
-//! The coordinator: collects votes, has the outcome fixed, and tells it until all have it.
+//! The coordinator: collects the votes, decides the outcome, and retransmits a commit until all
+//! participants acknowledge it.
 
 use crate::contract::{Config, Input, Message, Outcome, Output, Protocol, Record, Stage};
 use crate::outbox::{Journal, send};
@@ -16,19 +17,21 @@ pub struct Coordinator {
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 enum Phase {
-    /// The client still works.
+    /// The client is still working.
     Idle,
-    /// These have not voted yet.
+    /// These participants have not voted yet.
     Voting(BTreeSet<NodeId>),
-    /// In three-phase commit: these may still believe that somebody has voted no.
+    /// In three-phase commit: these participants have not acknowledged `PreCommit`, so they may not
+    /// know that all have voted yes.
     PreCommitting(BTreeSet<NodeId>),
     /// An outcome was proposed to the ensemble.
     Proposing(Outcome),
-    /// In three-phase commit, after a restart: the others may have decided without this one.
+    /// In three-phase commit, after a restart: the participants may have decided without the
+    /// coordinator.
     Asking,
-    /// These do not have the outcome yet.
+    /// These participants have not acknowledged the outcome yet.
     Telling(Outcome, BTreeSet<NodeId>),
-    /// Everybody knows.
+    /// The protocol is complete.
     Ended(Outcome),
 }
 
@@ -39,14 +42,15 @@ impl Coordinator {
         Coordinator { config, phase: Phase::Idle, journal: Journal::NEW, deadline: None }
     }
 
-    /// Goes on after a restart with what the disk has. Give it [`Input::TimerExpired`] first.
+    /// Resumes after a restart from the record on disk. The first input must be
+    /// [`Input::TimerExpired`].
     #[must_use]
     pub fn recover(config: Config, record: Option<Record>) -> Coordinator {
         let all = || config.participants.iter().copied().collect();
         let phase = match (config.protocol, record) {
             (_, Some(Record::Committed)) => Phase::Telling(Outcome::Commit, all()),
             (_, Some(Record::Ended)) => Phase::Ended(Outcome::Commit),
-            // Whatever it was about to do, somebody else may have had the same idea.
+            // Another process may have proposed an outcome, so the ensemble must decide.
             (Protocol::Replicated, _) => Phase::Proposing(Outcome::Abort),
             (Protocol::ThreePhase, _) => Phase::Asking,
             // Presumed abort: a commit would have left a record.
@@ -56,7 +60,7 @@ impl Coordinator {
         Coordinator { config, phase, journal: Journal::NEW, deadline }
     }
 
-    /// What has become of the transaction, if that is fixed.
+    /// The outcome of the transaction, if it is decided.
     #[must_use]
     pub const fn outcome(&self) -> Option<Outcome> {
         match &self.phase {
@@ -87,11 +91,11 @@ impl Coordinator {
             (Phase::Asking, Message::Tells(Stage::Finished(outcome))) => {
                 self.settle(now, outcome, out);
             }
-            // Another one has ended the transaction in this one's absence.
+            // A participant has finished the transaction without the coordinator.
             (Phase::Asking | Phase::PreCommitting(_), Message::Decision(outcome)) => {
                 self.settle(now, outcome, out);
             }
-            // It knows as little as one who is in doubt.
+            // The restarted coordinator knows no more than a participant that is in doubt.
             (Phase::Asking, Message::Inquiry) => {
                 send([from], Message::Tells(Stage::Prepared), Lsn::ZERO, out);
             }
@@ -105,12 +109,12 @@ impl Coordinator {
                 let decision = Message::Decision(*outcome);
                 send([from], decision, self.journal.last(), out);
             }
-            // All else is late, or early: who waits for an answer asks again.
+            // Any other message is late or early. A sender that needs a response retries.
             _ => {}
         }
     }
 
-    /// Everybody has voted yes.
+    /// Handles a unanimous yes vote.
     fn all_agree(&mut self, now: Time, out: &mut Vec<Output>) {
         if self.config.protocol != Protocol::ThreePhase {
             return self.decide(now, Outcome::Commit, out);
@@ -121,7 +125,7 @@ impl Coordinator {
         self.wait(now);
     }
 
-    /// Has the outcome fixed.
+    /// Decides the outcome, or proposes it to the ensemble.
     fn decide(&mut self, now: Time, outcome: Outcome, out: &mut Vec<Output>) {
         if self.config.protocol == Protocol::Replicated {
             self.phase = Phase::Proposing(outcome);
@@ -132,9 +136,9 @@ impl Coordinator {
         }
     }
 
-    /// The outcome is fixed, or is so as soon as its record is durable.
+    /// Announces an outcome that is final, or becomes final once its record is durable.
     fn settle(&mut self, now: Time, outcome: Outcome, out: &mut Vec<Output>) {
-        // With an ensemble, the record is there.
+        // With the replicated protocol, the ensemble holds the record.
         let is_recorded =
             outcome == Outcome::Commit && self.config.protocol != Protocol::Replicated;
         let after =
@@ -143,7 +147,7 @@ impl Coordinator {
         let all: BTreeSet<NodeId> = self.config.participants.iter().copied().collect();
         send(all.iter().copied(), Message::Decision(outcome), after, out);
         if outcome == Outcome::Abort {
-            // Who does not hear of it asks, and hears of no commit.
+            // A participant that misses the abort asks later, and finds no commit.
             self.phase = Phase::Ended(outcome);
             self.deadline = None;
             return;
@@ -152,7 +156,8 @@ impl Coordinator {
         self.wait(now);
     }
 
-    /// All have committed. Nobody will ask any more, and find an abort in place of a commit.
+    /// Ends the protocol after all participants have committed. None will ask again, so none can
+    /// get a presumed abort in place of the commit.
     fn end(&mut self, out: &mut Vec<Output>) {
         if self.config.protocol != Protocol::Replicated {
             self.journal.write(Record::Ended, out);
@@ -165,7 +170,7 @@ impl Coordinator {
         match &self.phase {
             Phase::Idle | Phase::Ended(_) => self.deadline = None,
             Phase::Voting(_) => self.decide(now, Outcome::Abort, out),
-            // Those who are silent have voted yes, and learn the rest when they come back.
+            // The silent participants have voted yes, and learn the outcome when they recover.
             Phase::PreCommitting(_) => self.settle(now, Outcome::Commit, out),
             Phase::Proposing(outcome) => {
                 out.push(Output::Propose(*outcome));
@@ -200,7 +205,7 @@ impl Machine for Coordinator {
                 self.phase = Phase::Voting(all);
                 self.wait(now);
             }
-            // Once a commit was proposed it may be chosen.
+            // Once a commit has been proposed it may be chosen, so it is too late to abort.
             Input::GiveUp if matches!(self.phase, Phase::Idle | Phase::Voting(_)) => {
                 self.decide(now, Outcome::Abort, out);
             }

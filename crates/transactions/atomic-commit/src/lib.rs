@@ -1,36 +1,42 @@
 //! Atomic commitment: all participants of a transaction commit, or none does.
 //!
-//! Each participant first makes its part durable and votes. From its yes on it can go both ways, and
-//! must not choose by itself: it is *in doubt* until it learns the outcome. The protocols differ in
-//! what becomes of it when the [`Coordinator`] dies in this moment:
+//! Each participant first makes its changes durable and votes. After voting yes it can still commit
+//! or roll back, but must not decide by itself: it is *in doubt* until it learns the outcome. The
+//! protocols differ in what happens if the [`Coordinator`] crashes at this point:
 //!
-//! | [`Protocol`] | the outcome is fixed when | the coordinator dies | the network is cut |
+//! | [`Protocol`] | the outcome is final when | the coordinator crashes | the network is partitioned |
 //! |---|---|---|---|
-//! | `TwoPhase` | the coordinator's record is durable | participants wait for it | they wait |
-//! | `ThreePhase` | nobody is in doubt any more | the others finish alone | **both sides may decide, and differ** |
-//! | `Replicated` | an ensemble has chosen it | anybody asks the ensemble | so does each side that reaches its quorum |
+//! | `TwoPhase` | the coordinator's record is durable | participants block | participants block |
+//! | `ThreePhase` | no participant is in doubt any more | participants finish without it | **the two sides may decide differently** |
+//! | `Replicated` | an ensemble has chosen it | any process asks the ensemble | so does each side that reaches a quorum |
 //!
-//! Two-phase commit has presumed abort: an abort is not recorded, and who finds no record has found
-//! an abort. Three-phase commit is here to be studied. Use the replicated one.
+//! Two-phase commit uses presumed abort: an abort is not recorded, and a missing record means
+//! abort. Three-phase commit is included for study only. Use the replicated protocol.
+//!
+//! # Invariants
+//! - No outcome is reported while a crash could still change it.
+//! - A participant that has voted yes never decides unilaterally, except in the termination
+//!   protocol of three-phase commit.
 //!
 //! # How to host it
-//! There is a machine for each role and each transaction. Give it one input at a time, and then
-//! perform every output in order.
+//! There is one state machine for each role and each transaction. Give it one input at a time, and
+//! then perform every output in order.
 //!
-//! - **Disk.** Write each record over the one before, and say `Durable` after the sync. At a start,
-//!   give `recover` what the disk has.
-//! - **Messages.** Hold each one back until the record that it names in `after` is durable. They may
-//!   be lost, doubled and reordered.
-//! - **The ensemble.** [`Output::Propose`] is a compare-and-set that only the first one wins, such as
-//!   creating a node. Whatever is there afterwards is the outcome: say `Chosen`. An outcome that is
-//!   not acknowledged may be chosen all the same, so nobody is told before.
-//! - **A lost disk.** Never recover a coordinator of `TwoPhase` without its disk: it would take its
-//!   commits for aborts.
+//! - **Disk.** Write each record in place of the previous one, and report `Durable` after the
+//!   fsync. At startup, pass the record on disk to `recover`.
+//! - **Messages.** Hold each message back until the record that it names in `after` is durable.
+//!   Messages may be lost, duplicated and reordered.
+//! - **The ensemble.** [`Output::Propose`] is a compare-and-set that only the first proposer wins,
+//!   such as creating a znode. The value stored afterwards is the outcome: report it with `Chosen`.
+//!   A proposal that is not acknowledged may still be chosen, so no outcome is announced before
+//!   `Chosen`.
+//! - **A lost disk.** Never recover a `TwoPhase` coordinator without its disk: it would report its
+//!   commits as aborts.
 //!
-//! # Databases as they are
-//! The databases that people run only vote and obey. For these, [`manager`] has the replicated
-//! protocol from the coordinator's side alone, and [`sweep`] says what to do with what a coordinator
-//! has left behind.
+//! # Real databases
+//! Real databases only vote and execute decisions. For them, [`manager`] implements the replicated
+//! protocol from the coordinator's side alone, and [`sweep`] decides what to do with the prepared
+//! branches that a coordinator has left behind.
 //!
 //! Sources: Gray, "Notes on data base operating systems", 1978; Mohan, Lindsay, Obermarck,
 //! "Transaction management in the R* distributed database management system", 1986; Skeen,

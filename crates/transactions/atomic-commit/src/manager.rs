@@ -1,122 +1,126 @@
-//! A transaction over databases that only vote and obey, as those that people run do.
+//! A transaction over real databases, which only vote and execute decisions.
 //!
-//! A database with `PREPARE TRANSACTION` or `XA` asks nobody for the outcome and proposes none. So
-//! the process that began the transaction does everything: it is the [`Manager`]. An ensemble keeps
-//! the record of a commit, and *fences* the process: once its session there is over, it can record
-//! nothing any more. So any process may then finish what it has left: see [`crate::sweep`].
+//! A database with `PREPARE TRANSACTION` or `XA` never asks for the outcome and never proposes one.
+//! The process that began the transaction therefore drives the whole protocol: it is the
+//! [`Manager`]. An ensemble stores the commit record and *fences* the process: once its session has
+//! ended, it can no longer record anything. Any process may then finish the branches that it left
+//! behind: see [`crate::sweep`].
 //!
 //! # How to host it
-//! Perform every [`Order`], and say what came of it. A branch gets one order at a time. What never
-//! answers has to be given up after some time, as [`Fact::Unclear`].
+//! Perform every [`Order`], and report its result as a [`Fact`]. A branch gets one order at a time.
+//! An order that gets no response must time out and be reported as [`Fact::Unclear`].
 //!
-//! # What it guarantees
-//! - No branch commits before the ensemble has the record, unless it is the only one that has written.
-//! - An outcome that the client is told is the one of all branches. Where nobody can know, it is told
-//!   so.
-//! - The record goes when all branches have committed, and not before: a missing one means an abort.
+//! # Guarantees
+//! - No branch commits before the ensemble has the record, unless it is the only branch that has
+//!   written.
+//! - The outcome reported to the client is the outcome of all branches. If the outcome cannot be
+//!   determined, it is reported as unknown.
+//! - The record is deleted only after all branches have committed, because a missing record means
+//!   abort.
 
 use crate::contract::Outcome;
 use base::{Machine, Time};
 use std::time::Duration;
 
-/// One branch, by its position.
+/// The index of a branch in its transaction.
 pub type Branch = usize;
 
-/// What has happened.
+/// An event that the host reports to the [`Manager`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Fact {
-    /// The work is done, and the client wants it committed.
+    /// The work is done, and the client requests a commit.
     Commit,
-    /// The client wants none of it.
+    /// The client requests a rollback.
     GiveUp,
-    /// The branch has written something, or nothing.
+    /// Whether the branch has written anything.
     Wrote(Branch, bool),
-    /// It is durable, and can go both ways.
+    /// The branch is durable, and can still commit or roll back.
     Prepared(Branch),
-    /// It cannot commit: its work is lost, or the database does not want it.
+    /// The branch cannot commit: its work is lost, or the database rejects it.
     Refused(Branch),
-    /// It is as it was ordered to be, and keeps no locks.
+    /// The branch has committed or rolled back as ordered, and holds no locks.
     Finished(Branch),
-    /// Nobody has heard whether the order was carried out.
+    /// It is unknown whether the database executed the order.
     Unclear(Branch),
-    /// The ensemble has the record.
+    /// The ensemble has stored the record.
     Recorded,
-    /// It has not, and may take it later.
+    /// The ensemble has not stored the record, but a retry may succeed.
     NotRecorded,
-    /// It may have it, or not.
+    /// It is unknown whether the ensemble has stored the record.
     RecordUnclear,
-    /// It takes no record from this process any more.
+    /// The ensemble no longer accepts records from this process.
     Fenced,
-    /// It has this record, whoever has made it.
+    /// The ensemble has a record with this outcome, written by any process.
     Found(Outcome),
-    /// It has none, and will never have one.
+    /// The ensemble has no record, and will never have one.
     Absent,
     /// The deadline has passed.
     TimerExpired,
 }
 
-/// What to do.
+/// A command that the host must perform.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Order {
-    /// Say whether this branch has written anything: [`Fact::Wrote`].
+    /// Find out whether this branch has written anything, and report [`Fact::Wrote`].
     Ask(Branch),
-    /// Make it durable, so that it can go both ways.
+    /// Make the branch durable, so that it can still commit or roll back.
     Prepare(Branch),
-    /// Commit it without preparing it.
+    /// Commit the branch in one phase, without preparing it.
     CommitAlone(Branch),
-    /// Commit it or roll it back, however far it is. What is gone already has finished.
+    /// Commit or roll back the branch, in whatever state it is. A branch that no longer exists
+    /// counts as finished.
     Finish(Branch, Outcome),
-    /// Record the commit, unless there is a record, or this process is fenced.
+    /// Record the commit, unless a record exists or this process is fenced.
     Record,
-    /// Look for a record, in a state of the ensemble that has all that was ever recorded.
+    /// Look up the record, with a read that sees all earlier writes to the ensemble.
     LookUp,
-    /// The record may go.
+    /// The record may be deleted.
     Forget,
-    /// Tell the client.
+    /// Report the result to the client.
     Answer(Answer),
 }
 
-/// What the client is told.
+/// The result that the client receives.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Answer {
     /// All branches have committed.
     Committed,
-    /// The same, but some of them do so later: they cannot be reached.
+    /// The transaction has committed, but some branches are unreachable and will commit later.
     Committing,
-    /// Nothing of it has happened.
+    /// No change has taken effect.
     Aborted(Why),
-    /// It will be finished one way or the other, and nobody knows yet which.
+    /// The transaction will either commit or abort, but the outcome is not known yet.
     Unknown,
 }
 
-/// Why there was no commit.
+/// The reason for an abort.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Why {
-    /// The client wanted it so.
+    /// The client requested the rollback.
     GivenUp,
-    /// The deadline passed before all were prepared.
+    /// The deadline passed before all branches were prepared.
     Late,
     /// This branch could not be prepared.
     Branch(Branch),
-    /// The session at the ensemble was lost.
+    /// The session with the ensemble was lost.
     Fenced,
-    /// Somebody else has recorded an abort.
+    /// Another process has recorded an abort.
     Others,
 }
 
-/// The process that brings one transaction to its end.
+/// The state machine that drives one transaction to completion.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Manager {
     phase: Phase,
     parts: Vec<Part>,
-    /// Until then all must be prepared.
+    /// The deadline by which all branches must be prepared.
     until: Time,
-    /// When to try again, or to stop waiting.
+    /// When to retry, or to stop waiting.
     next: Option<Time>,
     pause: Duration,
-    /// One branch alone needs a record, too.
+    /// Whether a record is needed even if fewer than two branches have written.
     always_records: bool,
-    /// The ensemble may have a record that nobody has heard of.
+    /// Whether the ensemble may have stored a record without acknowledging it.
     may_be_recorded: bool,
     is_recorded: bool,
     is_answered: bool,
@@ -125,39 +129,39 @@ pub struct Manager {
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 struct Part {
-    /// An order is under way.
+    /// An order is in flight.
     is_busy: bool,
     has_written: bool,
-    /// It was told the outcome.
+    /// The outcome has been sent to the branch.
     is_told: bool,
-    /// It keeps no locks any more.
+    /// The branch no longer holds locks.
     is_over: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 enum Phase {
-    /// The client still works.
+    /// The client is still working.
     Working,
-    /// The branches say whether they have written.
+    /// The branches report whether they have written.
     Asking,
-    /// Those that have written get prepared, and the others end.
+    /// Branches that have written are being prepared, and read-only branches are ending.
     Voting,
-    /// The others end, so that the only one that has written can commit alone.
+    /// The read-only branches are ending, so that the only writer can commit in one phase.
     Clearing(Option<Branch>),
-    /// It does.
+    /// The only writer is committing in one phase.
     Alone(Branch),
-    /// The ensemble gets the record.
+    /// The record is being written to the ensemble.
     Recording,
-    /// This process may record nothing any more; somebody else may know more.
+    /// This process is fenced, and is looking up whether a record exists.
     LookingUp,
-    /// All know the outcome.
+    /// The outcome is final, and is being applied to the branches.
     Finishing(Outcome, Answer),
-    /// Nothing is left to be done.
+    /// The transaction is complete.
     Over,
 }
 
 impl Manager {
-    /// The manager of a transaction that has to be prepared by this time.
+    /// The manager of a transaction that must be prepared by `until`.
     #[must_use]
     pub const fn new(until: Time) -> Manager {
         Manager {
@@ -179,24 +183,24 @@ impl Manager {
         self.always_records = true;
     }
 
-    /// One more branch, while the client works.
+    /// Adds a branch while the client is working.
     ///
     /// # Panics
-    /// If the client has ended its work.
+    /// If the client has already requested a commit or a rollback.
     pub fn add(&mut self) -> Branch {
         assert_eq!(self.phase, Phase::Working, "a branch comes too late");
         self.parts.push(Part::default());
         self.parts.len() - 1
     }
 
-    /// Whether nothing is left to be done.
+    /// Whether the transaction is complete, so that no work remains.
     #[must_use]
     pub fn is_over(&self) -> bool {
         self.phase == Phase::Over
     }
 
-    /// Whether the ensemble may have had a record that this process has not heard of. Then others may
-    /// have committed everything, and deleted it.
+    /// Whether the ensemble may have stored a record without acknowledging it. If so, other
+    /// processes may have committed all branches and deleted the record.
     #[must_use]
     pub fn may_be_recorded(&self) -> bool {
         self.may_be_recorded
@@ -217,7 +221,7 @@ impl Manager {
         !self.parts.iter().any(|part| part.is_busy)
     }
 
-    /// All have said whether they have written.
+    /// Starts the vote, once all branches have reported whether they have written.
     fn vote(&mut self, out: &mut Vec<Order>) {
         let writers: Vec<Branch> =
             (0..self.parts.len()).filter(|at| self.parts[*at].has_written).collect();
@@ -235,7 +239,7 @@ impl Manager {
         }
     }
 
-    /// Nothing is under way any more, and nobody was against it.
+    /// Advances to the next phase, once no order is in flight and no branch has failed.
     fn go_on(&mut self, now: Time, out: &mut Vec<Order>) {
         match self.phase {
             Phase::Asking => {
@@ -264,7 +268,7 @@ impl Manager {
         }
     }
 
-    /// The outcome is fixed: all get it that do nothing else.
+    /// Fixes the outcome, and sends it to all branches that have no order in flight.
     fn finish(&mut self, now: Time, outcome: Outcome, answer: Answer, out: &mut Vec<Order>) {
         self.phase = Phase::Finishing(outcome, answer);
         self.is_aborted = outcome == Outcome::Abort;
@@ -305,7 +309,7 @@ impl Manager {
         }
     }
 
-    /// The client does not wait for branches that cannot be reached.
+    /// Responds to the client without waiting for unreachable branches.
     fn answer_early(&mut self, out: &mut Vec<Order>) {
         if let Phase::Finishing(_, answer) = self.phase {
             let answer = if answer == Answer::Committed { Answer::Committing } else { answer };
@@ -317,7 +321,7 @@ impl Manager {
         self.finish(now, Outcome::Abort, Answer::Aborted(why), out);
     }
 
-    /// A branch has said something: it takes orders again.
+    /// Handles the result of a branch's order. The branch can then take the next order.
     fn heard(&mut self, now: Time, fact: Fact, branch: Branch, out: &mut Vec<Order>) {
         self.parts[branch].is_busy = false;
         match (self.phase, fact) {
@@ -329,12 +333,12 @@ impl Manager {
                     self.answer_early(out);
                     self.wait(now);
                 } else {
-                    // What was under way when the outcome came has ended.
+                    // The order that was in flight when the outcome was fixed has completed.
                     self.tell(branch, outcome, out);
                 }
             }
             (Phase::Alone(_), Fact::Unclear(_)) => {
-                // The database has decided, and nobody can ask it.
+                // The database has decided alone, and its decision cannot be queried.
                 self.parts[branch].is_over = true;
                 self.finish(now, Outcome::Commit, Answer::Unknown, out);
             }
@@ -357,7 +361,7 @@ impl Manager {
         }
     }
 
-    /// The ensemble has said something about the record.
+    /// Handles a response of the ensemble about the record.
     fn read(&mut self, now: Time, fact: Fact, out: &mut Vec<Order>) {
         match fact {
             Fact::Recorded | Fact::Found(Outcome::Commit) => {
@@ -373,8 +377,9 @@ impl Manager {
                 self.next = None;
                 out.push(Order::LookUp);
             }
-            // Others have finished it, and forgotten it. What they did not find prepared they have
-            // committed, so that what still is prepared was aborted.
+            // Other processes may have finished the transaction and deleted its record. If it
+            // committed, no branch is still prepared, so any branch that is still prepared was
+            // aborted.
             Fact::Absent if self.may_be_recorded => {
                 self.finish(now, Outcome::Abort, Answer::Unknown, out);
             }
@@ -399,7 +404,7 @@ impl Manager {
         match self.phase {
             Phase::Working | Phase::Over => self.next = None,
             Phase::Asking | Phase::Voting | Phase::Clearing(_) => self.abort(now, Why::Late, out),
-            Phase::Alone(_) => self.next = None, // the database decides, and says so
+            Phase::Alone(_) => self.next = None, // the database decides and reports it
             Phase::Recording
                 if now >= self.until && !self.may_be_recorded && self.next.is_some() =>
             {
@@ -422,7 +427,7 @@ impl Manager {
         }
     }
 
-    /// Tries again later, and each time later.
+    /// Schedules a retry with exponential backoff.
     fn wait(&mut self, now: Time) {
         self.next = Some(now + self.pause);
         self.pause = (self.pause * 2).min(PAUSE.1);
@@ -477,7 +482,7 @@ impl Machine for Manager {
     }
 }
 
-/// The first and the longest pause before something is tried again.
+/// The initial and the maximum delay before a retry.
 const PAUSE: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(2));
-/// So long the client waits for branches after the outcome is fixed.
+/// How long the client waits for the branches after the outcome is fixed.
 const PATIENCE: Duration = Duration::from_secs(1);

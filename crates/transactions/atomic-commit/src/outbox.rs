@@ -1,9 +1,9 @@
-//! The outputs of one input, and the numbers of records.
+//! Helpers that emit outputs and number the records.
 
 use crate::contract::{Message, Output, Record};
 use base::{Lsn, NodeId};
 
-/// Numbers the records of one life of a process.
+/// Numbers the records that a process writes between its start and its end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Journal {
     last: Lsn,
@@ -19,13 +19,13 @@ impl Journal {
         self.last
     }
 
-    /// The number of the last record: what rests on the present state waits for it.
+    /// The number of the last record. Outputs that depend on the current state wait for it.
     pub(crate) const fn last(&self) -> Lsn {
         self.last
     }
 }
 
-/// Sends one message to several.
+/// Sends one message to several processes.
 pub(crate) fn send(
     to: impl IntoIterator<Item = NodeId>,
     message: Message,

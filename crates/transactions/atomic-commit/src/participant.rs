@@ -1,6 +1,7 @@
-//! A participant: votes, and finishes as all others do.
+//! A participant: votes, and finishes with the same outcome as all others.
 //!
-//! Invariant: from its yes on, it finishes only as somebody has told it who may know.
+//! Invariant: after voting yes, it finishes only with an outcome that it learns from a source that
+//! can know it.
 
 use crate::contract::{Config, Input, Message, Outcome, Output, Protocol, Record, Stage};
 use crate::outbox::{Journal, send};
@@ -14,38 +15,38 @@ pub struct Participant {
     stage: Stage,
     journal: Journal,
     search: Search,
-    /// It was away. The others may have decided meanwhile: it can't conclude that nobody has, unless
-    /// all of them say so.
+    /// Whether the participant has restarted. The others may have decided in the meantime, so it
+    /// can conclude that none has only if all of them say so.
     was_away: bool,
-    /// How often it has asked in vain.
+    /// The number of inquiries that did not yield the outcome.
     tries: u32,
     deadline: Option<Time>,
 }
 
-/// What one who is in doubt does about it.
+/// The progress of an in-doubt participant in finding the outcome.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 enum Search {
-    /// It waits for the coordinator.
+    /// It is waiting for the coordinator.
     Waits,
-    /// It has asked the others.
+    /// It has asked the others, and collects their stages.
     Asks(BTreeMap<NodeId, Stage>),
-    /// In three-phase commit, in the place of the coordinator: these may still be in doubt whether
-    /// all have voted yes.
+    /// In three-phase commit, it has replaced the coordinator. These participants may not know yet
+    /// that all have voted yes.
     Leads(BTreeSet<NodeId>),
 }
 
 impl Participant {
-    /// A participant that works from now on. If nobody wants its vote in time, it aborts.
+    /// A participant that starts its work now. It aborts if it is not asked to vote in time.
     #[must_use]
     pub fn new(config: Config, now: Time) -> Participant {
-        // The work itself takes as long as it takes: the coordinator begins behind it.
+        // The timeout is longer here, because the coordinator begins only after the work is done.
         let deadline = Some(now + config.patience * WORK);
         let (journal, search) = (Journal::NEW, Search::Waits);
         let stage = Stage::Working;
         Participant { config, stage, journal, search, was_away: false, tries: 0, deadline }
     }
 
-    /// Goes on after a restart with what the disk has. Without a record, its work was lost.
+    /// Resumes after a restart from the record on disk. Without a record, the work was lost.
     #[must_use]
     pub fn recover(config: Config, record: Option<Record>) -> Participant {
         let stage = match record {
@@ -58,7 +59,7 @@ impl Participant {
         Participant { config, stage, journal, search, was_away: true, tries: 0, deadline }
     }
 
-    /// How far it is.
+    /// The current stage.
     #[must_use]
     pub const fn stage(&self) -> Stage {
         self.stage
@@ -95,7 +96,7 @@ impl Participant {
                 send([from], Message::Done, self.journal.last(), out);
             }
             (_, Message::Inquiry) => {
-                // Who has not voted can end it for all.
+                // A participant that has not voted can abort the whole transaction.
                 if self.stage == Stage::Working {
                     self.finish(Outcome::Abort, out);
                 }
@@ -109,7 +110,7 @@ impl Participant {
         }
     }
 
-    /// Another participant says how far it is.
+    /// Handles the stage that another participant reports.
     fn told(&mut self, from: NodeId, stage: Stage, out: &mut Vec<Output>) {
         if let Stage::Finished(outcome) = stage {
             self.finish(outcome, out);
@@ -118,8 +119,8 @@ impl Participant {
         }
     }
 
-    /// The outcome reaches it. A second one that differs changes nothing: it is a mistake of the
-    /// protocol, and undoing it would only spread it.
+    /// Applies the outcome. A second, different outcome is ignored: it indicates a protocol
+    /// failure, and undoing the first would only spread the damage.
     fn finish(&mut self, outcome: Outcome, out: &mut Vec<Output>) {
         if matches!(self.stage, Stage::Finished(_)) {
             return;
@@ -142,7 +143,7 @@ impl Participant {
         }
         self.wait(now);
         match self.config.protocol {
-            // The coordinator may have died before it could propose anything.
+            // The coordinator may have crashed before it could propose anything.
             Protocol::Replicated => {
                 self.wait_longer(now);
                 out.push(Output::Propose(Outcome::Abort));
@@ -168,28 +169,28 @@ impl Participant {
         match std::mem::replace(&mut self.search, Search::Waits) {
             Search::Waits => {
                 self.search = Search::Asks(BTreeMap::new());
-                // One that was away may have missed what the coordinator has done meanwhile.
+                // After a restart, the participant may have missed the coordinator's decision.
                 let coordinator = self.was_away.then_some(self.config.coordinator);
                 send(self.others().chain(coordinator), Message::Inquiry, Lsn::ZERO, out);
             }
             Search::Asks(answers) => self.conclude(&answers, out),
-            // Those who are silent have failed, it concludes.
+            // Participants that have not responded are assumed to have failed.
             Search::Leads(_) => self.proclaim(Outcome::Commit, out),
         }
     }
 
-    /// Nobody who has answered knows the outcome. The first one of them finds it.
+    /// No responding participant knows the outcome, so the one with the lowest id determines it.
     fn conclude(&mut self, answers: &BTreeMap<NodeId, Stage>, out: &mut Vec<Output>) {
         let coordinator = self.config.coordinator;
         let mut others = answers.keys().filter(|other| **other != coordinator);
         let is_first = others.all(|other| self.config.me < *other);
         let is_complete = answers.len() == self.config.participants.len();
         if !is_first || (self.was_away && !is_complete) {
-            return; // it asks again when the time is over
+            return; // asks again after the timeout
         }
         let stages = answers.values().copied().chain([self.stage]);
         if !stages.into_iter().any(|stage| stage == Stage::PreCommitted) {
-            // Nobody can have committed while one of these was in doubt.
+            // No process can have committed while one of these was in doubt.
             return self.proclaim(Outcome::Abort, out);
         }
         let doubts = answers
@@ -207,7 +208,7 @@ impl Participant {
         }
     }
 
-    /// One of the others knows now that all have voted yes.
+    /// Handles another participant's acknowledgement of `PreCommit`.
     fn follows(&mut self, from: NodeId, out: &mut Vec<Output>) {
         if let Search::Leads(doubting) = &mut self.search {
             doubting.remove(&from);
@@ -226,7 +227,7 @@ impl Participant {
         self.deadline = Some(now + self.config.patience);
     }
 
-    /// Waits twice as long as the last time: who does not answer now may be away for days.
+    /// Doubles the timeout each time: a process that does not respond now may be down for days.
     fn wait_longer(&mut self, now: Time) {
         self.deadline = Some(now + self.config.patience * (1 << self.tries));
         self.tries = (self.tries + 1).min(TRIES_MAX);
@@ -252,7 +253,7 @@ impl Machine for Participant {
     }
 }
 
-/// After so many doublings it asks at an even pace.
+/// The maximum number of times that the timeout is doubled.
 const TRIES_MAX: u32 = 6;
-/// So many times as long as for a message, a participant waits for the end of the work.
+/// How long a participant waits for the work to end, as a multiple of the message timeout.
 const WORK: u32 = 10;

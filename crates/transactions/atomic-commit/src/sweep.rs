@@ -1,73 +1,74 @@
-//! What to do with the branches and records that processes have left behind.
+//! Recovery of the branches and records that processes have left behind.
 //!
-//! Any process may do it, and several at once: all come to the same outcome. The order of the steps
-//! matters, and a sweep of one process is this:
-//! 1. Look at the ensemble: a [`View`] that has all that was recorded before.
-//! 2. After that, list what is prepared in each database: [`Listed`].
-//! 3. After that, ask which transactions are still under way in this process, and make the [`plan`].
+//! Any process may sweep, and several may do so concurrently: all reach the same outcome. A sweep
+//! has these steps, whose order matters:
+//! 1. Read the ensemble, into a [`View`] that contains everything recorded before.
+//! 2. Then list the prepared branches of each database: [`Listed`].
+//! 3. Then check which transactions are still in progress in this process, and make the [`plan`].
 //!
-//! In another order, a branch that was prepared meanwhile is taken for one that has committed, or a
-//! transaction of this process for one that it has lost.
+//! In another order, a branch that was prepared in the meantime could be mistaken for a committed
+//! one, or an active transaction of this process for an abandoned one.
 
 use crate::contract::Outcome;
 use crate::manager::Branch;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A transaction: which process began it, and its number there.
+/// A transaction id: the process that began the transaction, and its number in that process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Id {
-    /// Each session at the ensemble has its own, and a later one has a greater one.
+    /// Identifies a session with the ensemble. A later session has a higher epoch.
     pub epoch: u64,
-    /// Counts the transactions of the epoch.
+    /// The sequence number of the transaction within the epoch.
     pub number: u64,
 }
 
-/// What the ensemble knows.
+/// The state of the ensemble, as a sweep reads it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct View<D> {
-    /// The sessions that may still record something.
+    /// The epochs of live sessions, which may still record a commit.
     pub living: BTreeSet<u64>,
-    /// No epoch has been as great as this one.
+    /// The lowest epoch that has not been assigned yet.
     pub next_epoch: u64,
-    /// The outcomes that are recorded.
+    /// The recorded outcomes.
     pub records: BTreeMap<Id, Record<D>>,
 }
 
 /// The record of one transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Record<D> {
-    /// What has become of it.
+    /// The outcome of the transaction.
     pub outcome: Outcome,
     /// The branches that have written, each with its database.
     pub branches: Vec<(Branch, D)>,
 }
 
-/// The prepared branches of each database that has answered.
+/// The prepared branches of each database that has responded.
 pub type Listed<D> = BTreeMap<D, BTreeSet<(Id, Branch)>>;
 
-/// One thing to do.
+/// One action of a sweep.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step<D> {
     /// Commit this branch, or roll it back.
     Finish(D, Id, Branch, Outcome),
-    /// Nobody knows the outcome of this branch: the ensemble was wiped, or has got an older state back.
-    /// If the next sweep finds it again, a person has to decide.
+    /// The outcome of this branch is unknown, because the ensemble was wiped or restored to an
+    /// older state. If the next sweep finds the branch again, an operator must decide.
     Ask(D, Id, Branch),
     /// Delete this record: all branches have finished.
     Forget(Id),
 }
 
-/// What a sweep has to do.
+/// Computes the actions of a sweep.
 ///
-/// `is_under_way` says whether a transaction is in the hands of this process. `mine` are the epochs
-/// that it has had, the present one too: what it has lost of these, nobody else can know.
+/// `is_under_way` returns whether this process is still working on a transaction. `mine` holds all
+/// epochs of this process, including the current one: only this process can know which of their
+/// transactions it has abandoned.
 pub fn plan<D: Ord + Clone>(
     view: &View<D>,
     listed: &Listed<D>,
     mine: &BTreeSet<u64>,
     is_under_way: impl Fn(Id) -> bool,
 ) -> Vec<Step<D>> {
-    // Another process that lives sees to its own transactions.
+    // Another live process finishes its own transactions.
     let is_others = |id: Id| view.living.contains(&id.epoch) && !mine.contains(&id.epoch);
     let mut steps = Vec::new();
     for (database, branches) in listed {
@@ -80,7 +81,7 @@ pub fn plan<D: Ord + Clone>(
                     steps.push(Step::Ask(database.clone(), id, branch));
                     continue;
                 }
-                // Who can record a commit is gone, and has not.
+                // The owner has not recorded a commit, and no longer can.
                 None => Outcome::Abort,
             };
             steps.push(Step::Finish(database.clone(), id, branch, outcome));
@@ -94,7 +95,8 @@ pub fn plan<D: Ord + Clone>(
     steps
 }
 
-/// Whether all databases have answered, and none has a branch of it.
+/// Whether the record may be deleted: it is an abort, or all its databases have responded and none
+/// still has its branch.
 fn has_finished<D: Ord>(id: Id, record: &Record<D>, listed: &Listed<D>) -> bool {
     record.outcome == Outcome::Abort
         || record.branches.iter().all(|(branch, database)| {

@@ -1,4 +1,5 @@
-//! Single machines, whose others the test plays. Whole transactions are in the crate `commit-sim`.
+//! Tests of single state machines, whose peers the test plays. Whole transactions are tested in
+//! `protocol_sim::commit`.
 
 use crate::{
     Config, Coordinator, Input, Message, Outcome, Output, Participant, Protocol, Record, Stage,
@@ -165,7 +166,8 @@ mod managers {
         out
     }
 
-    /// A manager whose client wants the commit, with a branch for each; `true` has written.
+    /// A manager whose client has requested the commit, with one branch per element; `true` means
+    /// that the branch has written.
     fn asked(branches: &[bool]) -> (Manager, Vec<Order>) {
         let mut manager = Manager::new(LATER);
         branches.iter().for_each(|_| _ = manager.add());
@@ -231,7 +233,7 @@ mod managers {
         give(&mut manager, Fact::Prepared(0));
         assert_eq!(give(&mut manager, Fact::Prepared(1)), [Order::Record]);
         let mut refused = manager.clone();
-        // The ensemble may take it at this moment.
+        // The ensemble may be storing the record at this moment.
         assert_eq!(give(&mut manager, Fact::TimerExpired), [Order::Answer(Answer::Unknown)]);
         assert_eq!(give(&mut manager, Fact::Recorded), [finish(0), finish(1)]);
         assert_eq!(give(&mut refused, Fact::NotRecorded), []);
@@ -284,8 +286,9 @@ mod sweeps {
         Id { epoch, number: 1 }
     }
 
-    /// What a sweep does if the first transactions of these processes are prepared at the bank, and
-    /// this one is recorded, too: it has written there and at the shop, which may not have answered.
+    /// The steps of a sweep if the first transaction of each epoch in `prepared` is prepared at the
+    /// bank. The first transaction of `recorded` has a commit record with branches at the bank and
+    /// the shop. `has_shop` says whether the shop responded.
     fn sweeps(prepared: &[u64], recorded: Option<u64>, has_shop: bool) -> Vec<Step<&'static str>> {
         let branches = vec![(0, "bank"), (1, "shop")];
         let record = |epoch| (first_of(epoch), Record { outcome: Outcome::Commit, branches });

@@ -1,13 +1,13 @@
-//! What the record in the ensemble costs: transfers between PostgreSQL and MariaDB, beside the same
-//! work with the databases' own prepare and commit alone.
+//! Measures the cost of the commit record in the ensemble. It runs transfers between PostgreSQL and
+//! MariaDB, and compares them with the same work using only the databases' own prepare and commit.
 //!
 //! ```text
 //! cargo run --release -p quorate-tx --example measure_transactions [-- SERVERS|- [CLIENTS|- [apart]]]
 //! ```
-//! Both databases are started for it, with safe disks, and so are three servers of an ensemble if none
-//! are named. The ways take turns, so that a busy machine is equally bad for all. With `apart` the
-//! databases have half of the cores, and all others the other half: as in life, no client takes time
-//! from them.
+//! The program starts both databases with fsync enabled, and an ensemble of three servers if none
+//! is given. The methods alternate, so that load on the machine affects all of them equally. With
+//! `apart` the databases get half of the cores and everything else the other half, so that, as in
+//! production, clients take no CPU time from the databases.
 
 use mysql_async::prelude::Queryable;
 use quorate_client::{Mode, Transaction};
@@ -24,9 +24,9 @@ type Outcome = Result<(), Box<dyn std::error::Error + Send + Sync>>;
 /// How the work is committed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Way {
-    /// Each step after the other, and nobody knows the outcome if this process dies.
+    /// Without Quorate, one step after another. The outcome is lost if this process crashes.
     Alone,
-    /// The same, but each step in both databases at the same time.
+    /// Like `Alone`, but each step runs in both databases concurrently.
     AloneAtOnce,
     Quorate,
 }
@@ -83,8 +83,8 @@ async fn main() -> Outcome {
     open_ones(&house, &servers, 100_000).await
 }
 
-/// Leaves records of so many transactions, as a process does that dies when nothing is forgotten yet,
-/// and has them listed and recovered.
+/// Creates the records of `count` transactions, like a process that crashes before it deletes any,
+/// and measures how long it takes to list and recover them.
 async fn open_ones(house: &House, servers: &str, count: usize) -> Outcome {
     let client = quorate_client::Client::connect(servers).await?;
     let live = client.create("/quorate/tx/live/c-", "").mode(Mode::EphemeralSequential).await?;
@@ -104,7 +104,7 @@ async fn open_ones(house: &House, servers: &str, count: usize) -> Outcome {
     let listed = house.coordinator.survey().await?.records.len();
     println!("{listed} open transactions are listed in {:?}", begun.elapsed());
     let begun = Instant::now();
-    // Its own sweep may be faster.
+    // The coordinator's background sweep may get there first.
     let forgotten = house.coordinator.sweep().await?.forgotten;
     println!("{forgotten} are recovered in {:?}", begun.elapsed());
     let begun = Instant::now();
@@ -115,8 +115,8 @@ async fn open_ones(house: &House, servers: &str, count: usize) -> Outcome {
     Ok(())
 }
 
-/// Transfers for a second, each client in an account of its own. Returns how many there were in a
-/// second, and how long the one in the middle took.
+/// Runs transfers for [`TIME`], each client on its own account. Returns the transfers per second
+/// and the median latency.
 async fn measure(
     house: &Arc<House>,
     way: Way,
@@ -154,7 +154,7 @@ async fn measure(
 struct Client {
     row: u64,
     way: Way,
-    /// Connections of its own, without Quorate.
+    /// Direct database connections, for the methods without Quorate.
     own: Option<(tokio_postgres::Client, mysql_async::Conn)>,
 }
 

@@ -1,11 +1,11 @@
-//! Moves money from an account in PostgreSQL to one in MariaDB, or does nothing.
+//! Atomically moves money from an account in PostgreSQL to an account in MariaDB.
 //!
 //! ```text
 //! cargo run -p quorate-tx --example transfer -- localhost:2181 \
 //!     "host=localhost user=app dbname=bank" mysql://app@localhost/shop 10
 //! ```
 //! Both databases need `CREATE TABLE accounts (id INT PRIMARY KEY, balance INT NOT NULL)` and a row
-//! with the number 1.
+//! with id 1.
 
 use mysql_async::prelude::Queryable;
 use quorate_tx::{Coordinator, Error, MariaDb, Postgres};

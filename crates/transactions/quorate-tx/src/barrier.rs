@@ -27,15 +27,15 @@ pub struct Barrier {
     action: Action,
 }
 
-/// What the service does with a call.
+/// How the service must handle a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[must_use = "the work must be done only if the verdict is `Run`"]
 pub enum Verdict {
-    /// Do the work, and answer 200.
+    /// Do the work, and respond with 200.
     Run,
-    /// Do nothing, and answer 200: it is a repeated call, or a cancel without a try.
+    /// Do nothing, and respond with 200: the call is a duplicate, or a cancel without a try.
     Skip,
-    /// Do nothing, and answer 409: it is a try after its cancel.
+    /// Do nothing, and respond with 409: the call is a try that arrived after its cancel.
     Refuse,
 }
 
@@ -47,8 +47,8 @@ enum Action {
 }
 
 impl Barrier {
-    /// Takes the headers `Quorate-Transaction`, `Quorate-Step` and `Quorate-Action`. `None` if they
-    /// are not from Quorate.
+    /// Creates a barrier from the headers `Quorate-Transaction`, `Quorate-Step` and
+    /// `Quorate-Action`. Returns `None` if their values are not valid.
     #[must_use]
     pub fn new(transaction: &str, step: &str, action: &str) -> Option<Barrier> {
         let action = match action {
@@ -57,15 +57,16 @@ impl Barrier {
             "cancel" => Action::Cancel,
             _ => return None,
         };
-        // Names have no quotes, so the statements need no parameters, which PgBouncer would refuse.
+        // Valid names contain no quotes, so the statements need no parameters, which PgBouncer
+        // would reject.
         let key = [transaction, step].map(|name| format!("'{name}'"));
         (is_name(transaction) && is_name(step)).then_some(Barrier { key, action })
     }
 
-    /// Passes the barrier within a transaction of PostgreSQL.
+    /// Checks the barrier within a PostgreSQL transaction.
     ///
     /// # Errors
-    /// If the database fails. Roll back then, and answer 500.
+    /// If the database fails. In that case, roll back and respond with 500.
     pub async fn postgres(
         &self,
         transaction: &tokio_postgres::Transaction<'_>,
@@ -83,10 +84,10 @@ impl Barrier {
         Ok(self.verdict(&counts))
     }
 
-    /// Passes the barrier within a transaction of MariaDB or MySQL.
+    /// Checks the barrier within a MariaDB or MySQL transaction.
     ///
     /// # Errors
-    /// If the database fails. Roll back then, and answer 500.
+    /// If the database fails. In that case, roll back and respond with 500.
     pub async fn mysql(
         &self,
         transaction: &mut mysql_async::Transaction<'_>,

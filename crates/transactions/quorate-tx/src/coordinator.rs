@@ -1,4 +1,4 @@
-//! The handle that a process has on its transactions.
+//! The coordinator, through which a process runs its transactions.
 
 use crate::ledger::Ledger;
 use crate::marks::Retention;
@@ -16,16 +16,17 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-/// Begins transactions, and finishes what other processes have left. A clone is the same one.
+/// Begins transactions, and finishes those that other processes have left behind. Clones share the
+/// same coordinator.
 ///
-/// There is no server to lose: each process that uses transactions has one of these, and the ensemble
-/// keeps the outcomes.
+/// There is no central coordinator server that could fail: each process that uses transactions has
+/// its own `Coordinator`, and the ensemble stores the outcomes.
 #[derive(Clone)]
 pub struct Coordinator {
     pub(crate) shared: Arc<Shared>,
 }
 
-/// What the transactions of a process share.
+/// The state that the transactions of a process share.
 pub(crate) struct Shared {
     pub(crate) ledger: Arc<Ledger>,
     databases: Mutex<BTreeMap<String, Arc<dyn Database>>>,
@@ -45,59 +46,60 @@ pub struct Setup {
     retention: Retention,
 }
 
-/// A coordinator's session, for a [`Resource`] that keeps its branches in the ensemble. A sweep relies
-/// on reading these in the same session as the records.
+/// A coordinator's session, for a [`Resource`] that stores its branches in the ensemble. A sweep
+/// relies on reading the branches in the same session as the records.
 #[derive(Clone, Debug)]
 pub struct Session(Arc<Ledger>);
 
 impl Session {
-    /// The client of the present session, and the domain. Do not keep them: sessions are replaced.
+    /// The client of the current session, and the domain. Do not cache them, because sessions are
+    /// replaced.
     ///
     /// # Errors
-    /// If there is no session within this time.
+    /// If no session is available within `time`.
     pub async fn client(&self, time: Duration) -> Result<(Client, Domain), Error> {
         let seat = self.0.seat_within(time).await?;
         Ok((seat.client.with_timeout(time), seat.domain))
     }
 
-    /// The node below which the transactions are kept.
+    /// The znode below which the transactions are stored.
     #[must_use]
     pub fn root(&self) -> &str {
         &self.0.root
     }
 
-    /// The node that exists as long as this transaction can still commit. A write that checks it
-    /// cannot come after a sweep has begun to finish the transaction.
+    /// The znode that exists as long as this transaction can still commit. A write that checks it
+    /// cannot succeed after a sweep has begun to finish the transaction.
     #[must_use]
     pub fn guard(&self, id: Id) -> String {
         self.0.live_path(id.epoch)
     }
 }
 
-/// Counts what has happened in this process.
+/// Transaction counters of this process.
 #[derive(Debug, Default)]
 pub struct Figures {
     /// Transactions that were begun.
     pub begun: AtomicU64,
-    /// Those that have committed.
+    /// Transactions that have committed.
     pub committed: AtomicU64,
-    /// Those that were rolled back.
+    /// Transactions that were rolled back.
     pub aborted: AtomicU64,
-    /// Those whose client was told that nobody knows the outcome yet.
+    /// Transactions whose outcome was reported to the client as not known yet.
     pub unknown: AtomicU64,
-    /// Branches of others that this process has finished.
+    /// Abandoned branches that the sweeps of this process have finished.
     pub swept: AtomicU64,
 }
 
 impl Coordinator {
-    /// The settings for an ensemble: `host:port,...`. Take the one that serves all processes that use
-    /// the same databases.
+    /// Starts the setup for the ensemble at `host:port,...`. All processes that use the same
+    /// databases must use the same ensemble.
     pub fn at(servers: &str) -> Setup {
         Coordinator::with(Client::builder(servers).session_timeout(SESSION))
     }
 
-    /// The same with a client of your own, for TLS and logins. When a process dies, others finish its
-    /// transactions after the session time-out.
+    /// Like [`Coordinator::at`], but with your own client settings, for TLS and authentication.
+    /// When a process crashes, other processes finish its transactions after the session timeout.
     pub fn with(builder: Builder) -> Setup {
         let root = ROOT.to_owned();
         let label = format!("process {}", std::process::id());
@@ -106,28 +108,28 @@ impl Coordinator {
         Setup { builder, root, label, databases: Vec::new(), sweep_every, retention }
     }
 
-    /// Begins a transaction, which has to be prepared within this time. Else it is rolled back, and a
-    /// database does so by itself if it has not heard from this process for as long.
+    /// Begins a transaction that must be prepared within `time`, or else it is rolled back. A
+    /// database also rolls back its branch by itself if this process is idle for that long.
     ///
     /// # Errors
-    /// If there is no session at the ensemble within this time.
+    /// If no session with the ensemble is available within `time`.
     pub async fn begin(&self, time: Duration) -> Result<Transaction, Error> {
         let seat = self.shared.ledger.seat_within(time).await?;
         self.shared.figures.begun.fetch_add(1, Ordering::Relaxed);
         Ok(Transaction::new(UnderWay::new(&self.shared, &seat), seat, time))
     }
 
-    /// The decision on a transaction. `None` if it is in progress, or the ensemble does not know it:
-    /// [`Coordinator::status`] tells which.
+    /// The outcome of a transaction. `None` if it is in progress or unknown to the ensemble;
+    /// [`Coordinator::status`] distinguishes the two.
     ///
     /// # Errors
-    /// If the ensemble cannot be asked.
+    /// If the ensemble cannot be queried.
     pub async fn outcome(&self, transaction: &str) -> Result<Option<Outcome>, Error> {
         let Some(id) = parse_id(transaction) else { return Ok(None) };
         Ok(self.status(id).await?.outcome())
     }
 
-    /// Its session at the ensemble.
+    /// The coordinator's session with the ensemble.
     #[must_use]
     pub fn session(&self) -> Session {
         Session(Arc::clone(&self.shared.ledger))
@@ -141,21 +143,21 @@ impl Coordinator {
         let _ = told.await;
     }
 
-    /// One more database whose transactions are finished if their process was lost.
+    /// Registers another database, in which sweeps finish the transactions of failed processes.
     pub fn add(&self, resource: &impl Resource) {
         self.shared.remember(resource);
     }
 
-    /// The domain of all names in the databases.
+    /// The domain that is part of all branch names in the databases.
     ///
     /// # Errors
-    /// If there is no session at the ensemble.
+    /// If there is no session with the ensemble.
     pub async fn domain(&self) -> Result<Domain, Error> {
         Ok(self.shared.ledger.seat_within(START_MAX).await?.domain)
     }
 
-    /// Waits until this process has nothing more to do for a transaction: until all databases have
-    /// committed that were away.
+    /// Waits until this process has no work left for a transaction, that is, until the databases
+    /// that were unreachable have committed too.
     pub async fn settled(&self, transaction: &str) {
         let Some(id) = parse_id(transaction) else { return };
         let mut pause = POLL;
@@ -165,29 +167,29 @@ impl Coordinator {
         }
     }
 
-    /// What the process that began a transaction says of itself, if it lives.
+    /// The label of the process that began a transaction, if that process is alive.
     ///
     /// # Errors
-    /// If the ensemble cannot be asked.
+    /// If the ensemble cannot be queried.
     pub async fn process(&self, id: Id) -> Result<Option<String>, Error> {
         let seat = self.shared.ledger.seat().await;
         Ok(self.shared.ledger.processes(&seat.client).await?.remove(&id.epoch))
     }
 
-    /// The age of the oldest transaction that this process has under way.
+    /// The age of the oldest transaction that is in progress in this process.
     #[must_use]
     pub fn oldest(&self) -> Option<Duration> {
         self.shared.under_way().values().min().map(Instant::elapsed)
     }
 
-    /// Counts what has happened.
+    /// The transaction counters of this process.
     #[must_use]
     pub fn figures(&self) -> &Figures {
         &self.shared.figures
     }
 
-    /// Waits until nothing is under way, but not for longer than this. Then other processes may finish
-    /// at once what is left.
+    /// Waits at most `time` for the transactions in progress to end. Other processes may then
+    /// finish the remaining ones immediately.
     pub async fn close(self, time: Duration) {
         let is_idle = async {
             while !self.shared.under_way().is_empty() {
@@ -202,34 +204,36 @@ impl Coordinator {
 }
 
 impl Setup {
-    /// Keeps the records below this node. The default is `/quorate/tx`.
+    /// Stores the records below this znode. The default is `/quorate/tx`.
     pub fn root(mut self, path: &str) -> Setup {
         self.root = path.trim_end_matches('/').to_owned();
         self
     }
 
-    /// What people see of this process.
+    /// The label that identifies this process to operators.
     pub fn label(mut self, text: &str) -> Setup {
         self.label = text.to_owned();
         self
     }
 
-    /// A database whose transactions are finished if their process was lost. Name all that any process
-    /// uses; those of [`Transaction::on`] come by themselves.
+    /// Registers a database in which sweeps finish the transactions of failed processes. Register
+    /// every database that any process uses. Databases passed to [`Transaction::on`] are registered
+    /// automatically.
     pub fn database(mut self, resource: &impl Resource) -> Setup {
         self.databases.push(Arc::new(resource.clone()));
         self
     }
 
-    /// How often to look for what others have left behind; `None` for never. The default is every ten
-    /// seconds, and whenever a process is lost.
+    /// How often to sweep for transactions that other processes have left behind; `None` disables
+    /// sweeps. The default is every ten seconds, and whenever a process fails.
     pub fn sweep_every(mut self, time: Option<Duration>) -> Setup {
         self.sweep_every = time;
         self
     }
 
-    /// How long at least the ensemble keeps the outcomes of this process for [`Coordinator::status`].
-    /// Each takes half a byte. The default is an hour; with zero none are kept. Sweeps delete them.
+    /// The minimum time for which the ensemble retains the outcomes of this process for
+    /// [`Coordinator::status`]. Each outcome takes half a byte. The default is one hour; zero
+    /// disables retention. Sweeps delete expired outcomes.
     pub fn keep_outcomes(mut self, time: Duration) -> Setup {
         self.retention.time = time;
         self
@@ -242,10 +246,10 @@ impl Setup {
         self
     }
 
-    /// Opens a session, and keeps one from now on. To be called within a tokio runtime.
+    /// Opens a session, and replaces it whenever it is lost. Must be called within a tokio runtime.
     ///
     /// # Errors
-    /// If the ensemble cannot be used, or does not answer in time.
+    /// If the ensemble cannot be used, or does not respond in time.
     pub async fn start(self) -> Result<Coordinator, Error> {
         let ledger = Ledger::open(self.builder, &self.root, &self.label, self.retention);
         ledger.seat_within(START_MAX).await?;
@@ -265,7 +269,7 @@ impl Setup {
 }
 
 impl Shared {
-    /// The transactions that this process has in its hands.
+    /// The transactions that are in progress in this process.
     pub(crate) fn under_way(&self) -> std::sync::MutexGuard<'_, BTreeMap<Id, Instant>> {
         self.under_way.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -275,7 +279,8 @@ impl Shared {
         databases.values().cloned().collect()
     }
 
-    /// What takes part in transactions has to be swept as well.
+    /// Registers a resource for sweeps. Every resource that takes part in transactions must be
+    /// swept.
     pub(crate) fn remember(&self, resource: &impl Resource) {
         let mut databases = self.databases.lock().unwrap_or_else(PoisonError::into_inner);
         if !databases.contains_key(resource.name()) {
@@ -284,7 +289,7 @@ impl Shared {
     }
 }
 
-/// A transaction that no sweep of this process may touch, until this is dropped.
+/// A guard that keeps the sweeps of this process away from a transaction until it is dropped.
 pub(crate) struct UnderWay {
     pub(crate) shared: Arc<Shared>,
     pub(crate) id: Id,
@@ -292,7 +297,8 @@ pub(crate) struct UnderWay {
 
 impl UnderWay {
     fn new(shared: &Arc<Shared>, seat: &Seat) -> UnderWay {
-        // A number that is taken and not in the table counts as ended, so both change under the lock.
+        // An assigned number that is not in the table counts as ended, so both change under the
+        // lock.
         let mut under_way = shared.under_way();
         let id = Id { epoch: seat.epoch, number: seat.next.fetch_add(1, Ordering::Relaxed) };
         under_way.insert(id, Instant::now());
@@ -313,7 +319,7 @@ impl fmt::Debug for Coordinator {
 }
 
 const ROOT: &str = "/quorate/tx";
-/// Others finish the transactions of a lost process after this time.
+/// The session timeout, after which other processes finish the transactions of a failed process.
 const SESSION: Duration = Duration::from_secs(10);
 const SWEEP_EVERY: Duration = Duration::from_secs(10);
 const KEEP: Duration = Duration::from_secs(3_600);

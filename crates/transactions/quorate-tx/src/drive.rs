@@ -1,4 +1,5 @@
-//! Brings a transaction to its end: gives its manager what happens, and does what the manager orders.
+//! Drives a transaction to completion: reports events to its manager, and performs the manager's
+//! orders.
 
 use crate::coordinator::UnderWay;
 use crate::marks::Mark;
@@ -18,9 +19,9 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-/// A branch and its name, until an order takes it away.
+/// The slot of a branch; `None` while an order is using it.
 type Held = Option<Box<dyn Slot>>;
-/// What an order has led to. The slot comes back with it.
+/// The result of an order, together with the slot that the order used.
 type Done = (Option<(Branch, Box<dyn Slot>)>, Fact);
 
 pub(crate) struct Drive {
@@ -29,13 +30,13 @@ pub(crate) struct Drive {
     pub(crate) slots: Vec<Held>,
     /// Whether the statements of a lent branch were handed out more than once.
     pub(crate) is_shared: bool,
-    /// How long it may take until all is prepared.
+    /// The time within which all branches must be prepared.
     pub(crate) time: Duration,
     pub(crate) answer: Option<oneshot::Sender<Result<Committed, Error>>>,
 }
 
 impl Drive {
-    /// Goes on until nothing is left to be done, whether anybody waits for the answer or not.
+    /// Runs until the transaction is complete, even if the caller no longer waits for the result.
     pub(crate) async fn run(mut self, wish: Fact) {
         let begun = Instant::now();
         let now = || Time(u64::try_from(begun.elapsed().as_nanos()).unwrap_or(u64::MAX));
@@ -54,7 +55,7 @@ impl Drive {
         loop {
             manager.handle(now(), fact, &mut orders);
             let may_be_recorded = manager.may_be_recorded();
-            // A caller that was told "unknown" asks the ensemble later.
+            // A caller that gets the result "unknown" queries the ensemble later.
             marks_abort |= orders.contains(&Order::Answer(Answer::Unknown));
             if manager.is_aborted() && std::mem::take(&mut marks_abort) {
                 self.write(Entry::Abort);
@@ -107,7 +108,7 @@ impl Drive {
             tasks.add(async move { (None, ledger.look_up(id, recorded_in).await) });
             return;
         }
-        // Those that have written are all prepared, and here.
+        // All branches that have written are prepared, and their slots are not in use.
         let prepared = self.slots.iter().flatten().filter(|slot| slot.is_prepared());
         let branches = prepared.map(|slot| slot.part()).collect();
         let record = Record { outcome: Outcome::Commit, branches };
@@ -125,7 +126,7 @@ impl Drive {
         {
             let (ledger, id) = (self.under_way.shared.ledger.clone(), show_id(self.under_way.id));
             let seat = Arc::clone(&self.seat);
-            // The ensemble may be away, and the client waits.
+            // Report in the background: the ensemble may be unreachable, and the client is waiting.
             tokio::spawn(async move {
                 // Other processes finish the branches only after this one has lost its session.
                 if (!may_be_swept || seat.is_live().await)
@@ -153,7 +154,7 @@ impl Drive {
         };
         figure.fetch_add(1, Ordering::Relaxed);
         if let Some(client) = self.answer.take() {
-            let _ = client.send(answer); // the client may have gone
+            let _ = client.send(answer); // the client may have stopped waiting
         }
     }
 

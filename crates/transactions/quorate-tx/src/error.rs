@@ -1,42 +1,42 @@
-//! Why something did not work, by what its caller can do.
+//! The errors of this crate, classified by what the caller can do about them.
 
 use crate::Failure;
 use std::time::Duration;
 
-/// Why a transaction did not go on, or has not committed.
+/// Why a transaction could not proceed, or has not committed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
     /// The ensemble cannot be used.
     #[error("the ensemble: {0}")]
     Ensemble(#[from] quorate_client::Error),
-    /// No session in time.
+    /// No session with the ensemble was available in time.
     #[error("no session at the ensemble within {0:?}")]
     NoSession(Duration),
-    /// A database refuses its branch, or cannot be reached.
+    /// A database rejects its branch, or is unreachable.
     #[error("{database}: {failure}")]
     Database {
-        /// Its name.
+        /// The name of the database.
         database: String,
-        /// What it says.
+        /// The failure that the database reported.
         failure: Failure,
     },
-    /// Nothing of the transaction has happened.
+    /// The transaction was rolled back, and had no effect.
     #[error("rolled back: {0}")]
     Aborted(Abort),
-    /// Its process has it under way, and may not have prepared everything: it can be rolled back by
-    /// hand, but not committed.
+    /// The transaction is in progress in a live process, which may not have prepared all branches.
+    /// It can be rolled back manually, but not committed.
     #[error("transaction {id} is under way in a process that lives: it can only be aborted")]
     UnderWay {
-        /// The transaction.
+        /// The transaction id.
         id: String,
     },
-    /// The transaction will be finished one way or the other, and nobody knows yet which: the ensemble
-    /// does not answer, or a database was lost while it committed alone. Ask
-    /// [`Coordinator::outcome`](crate::Coordinator::outcome), or the data.
+    /// The transaction will either commit or abort, but the outcome is not known yet: the ensemble
+    /// does not respond, or the connection to a database was lost during a one-phase commit. Query
+    /// [`Coordinator::outcome`](crate::Coordinator::outcome), or check the data.
     #[error("the outcome of transaction {id} is not known yet")]
     Unknown {
-        /// The transaction.
+        /// The transaction id.
         id: String,
     },
 }
@@ -45,24 +45,24 @@ pub enum Error {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Abort {
-    /// Its owner wanted it so.
+    /// Its owner requested the rollback.
     #[error("as it was told to")]
     GivenUp,
-    /// Its time was over.
+    /// Its time limit expired.
     #[error("its time was over")]
     Late,
     /// This database could not prepare its branch.
     #[error("{database}: {failure}")]
     Database {
-        /// Its name.
+        /// The name of the database.
         database: String,
-        /// What it says.
+        /// The failure that the database reported.
         failure: Failure,
     },
-    /// The session at the ensemble was lost. The same transaction may work again.
+    /// The session with the ensemble was lost. A retry of the transaction may succeed.
     #[error("the session at the ensemble was lost")]
     Fenced,
-    /// Somebody has ended it from outside.
+    /// An operator or another process has aborted it.
     #[error("somebody has resolved it so")]
     Resolved,
 }
@@ -70,15 +70,15 @@ pub enum Abort {
 /// Why a database cannot be set up.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SetupError {
-    /// The name has something else than letters, digits and `-_.`, or is empty or too long.
+    /// The name is empty, is too long, or has characters other than letters, digits and `-_.`
     #[error("{0:?} is no name for a database: use up to 64 letters, digits and -_.")]
     Name(String),
-    /// The parameters of the connection cannot be read.
+    /// The connection parameters are invalid.
     #[error("{0}: {1}")]
     Parameters(String, String),
 }
 
-/// Whether a name can stand in the records of the ensemble, and in a header: it has 1 to 64 letters,
+/// Whether a name is valid in the ensemble's records and in an HTTP header: it has 1 to 64 letters,
 /// digits and `-_.`
 #[must_use]
 pub fn is_name(text: &str) -> bool {

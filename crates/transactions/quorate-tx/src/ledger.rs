@@ -1,13 +1,13 @@
-//! The ensemble: who may record outcomes, and the records.
+//! The data in the ensemble: which processes may record outcomes, and the records.
 //!
-//! | node | is |
+//! | znode | content |
 //! |---|---|
-//! | `ROOT` | has the domain of all names as its data |
+//! | `ROOT` | the domain of all branch names |
 //! | `ROOT/live/c-N` | ephemeral: the process with epoch N may record commits |
 //! | `ROOT/log/N/M` | the outcome of transaction N-M |
 //! | `ROOT/outcomes/N` | the outcomes of epoch N after their records are deleted: see `marks` |
-//! | `ROOT/reports/N-M` | what an operator has to know about it |
-//! | `ROOT/fence` | is written before a read that must not miss a record |
+//! | `ROOT/reports/N-M` | a report for the operator about transaction N-M |
+//! | `ROOT/fence` | written before a read that must not miss a record |
 
 use crate::marks::{Mark, Retention};
 use crate::record::{Place, Record};
@@ -25,7 +25,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot, watch};
 
-/// What is known of the ensemble, and the present seat.
+/// Access to the data in the ensemble, through the current [`Seat`].
 #[derive(Debug)]
 pub(crate) struct Ledger {
     pub(crate) root: String,
@@ -38,7 +38,8 @@ pub(crate) struct Ledger {
 pub(crate) type Records = BTreeMap<Id, Record>;
 
 impl Ledger {
-    /// Keeps a seat from now on, for as long as the ledger lives. `label` tells people who it is.
+    /// Opens the ledger, which maintains a seat until it is dropped. `label` identifies the process
+    /// to operators.
     pub(crate) fn open(
         builder: Builder,
         root: &str,
@@ -54,7 +55,7 @@ impl Ledger {
         ledger
     }
 
-    /// The seat, as soon as there is one.
+    /// Waits for a seat, and returns it.
     pub(crate) async fn seat(&self) -> Arc<Seat> {
         let mut seats = self.seat.clone();
         if let Ok(taken) = seats.wait_for(Result::is_ok).await
@@ -62,11 +63,11 @@ impl Ledger {
         {
             return Arc::clone(seat);
         }
-        // The task that keeps it ends with the ledger only.
+        // The task that maintains the seat ends only when the ledger is dropped.
         std::future::pending().await
     }
 
-    /// The same within a time. What no later try can repair is an error at once.
+    /// Like [`Ledger::seat`], with a timeout. An error that no retry can fix is returned at once.
     pub(crate) async fn seat_within(&self, time: Duration) -> Result<Arc<Seat>, Error> {
         let mut seats = self.seat.clone();
         let is_settled = |taken: &Taken| match taken {
@@ -107,9 +108,9 @@ impl Ledger {
         format!("{}/live/c-{epoch:010}", self.root)
     }
 
-    /// Records a commit, unless there is a record, or the seat is lost.
+    /// Records a commit, unless a record exists or the seat is lost.
     pub(crate) async fn record(&self, seat: &Arc<Seat>, commit: Commit) -> Fact {
-        // After a reset, another process may have a node of the same name.
+        // After a reset of the ensemble, another process may own a znode with the same name.
         if self.seat.borrow().as_ref().is_ok_and(|now| !Arc::ptr_eq(now, seat)) {
             return Fact::Fenced;
         }
@@ -118,8 +119,8 @@ impl Ledger {
         told.await.unwrap_or(Fact::RecordUnclear)
     }
 
-    /// Looks for a commit from whatever seat there is, after the one that could record it is gone.
-    /// `recorded_in` is the domain in which it may have been recorded.
+    /// Looks up a commit through the current seat, after the seat that could record it was lost.
+    /// `recorded_in` is the domain in which the commit may have been recorded.
     pub(crate) async fn look_up(&self, id: Id, recorded_in: Option<Domain>) -> Fact {
         let seat = self.seat().await;
         if recorded_in.is_some_and(|domain| domain != seat.domain) {
@@ -155,19 +156,20 @@ impl Ledger {
         record.ok_or_else(|| unfit(self.path(id), why)).map(Some)
     }
 
-    /// Writes something, so that this client's next read sees all that was written before. Returns the
+    /// Performs a write, so that this client's next read sees all earlier writes. Returns the
     /// ensemble's time in milliseconds.
     pub(crate) async fn fence(&self, client: &Client) -> Result<u64, Refusal> {
         let stat = client.set(&format!("{}/fence", self.root), "", None).await?;
         Ok(stat.mtime.cast_unsigned())
     }
 
-    /// Has something written soon.
+    /// Queues an entry for the background writer.
     pub(crate) fn write(&self, entry: Entry) {
         let _ = self.writing.send(entry);
     }
 
-    /// Makes this outcome the one of a transaction, if it has none. Returns the one that it has.
+    /// Records this outcome for a transaction, unless it already has one. Returns the recorded
+    /// outcome.
     pub(crate) async fn resolve(&self, id: Id, outcome: Outcome) -> Result<Outcome, Error> {
         let seat = self.seat().await;
         let record = Record { outcome, branches: Vec::new() };
@@ -178,20 +180,21 @@ impl Ledger {
         Ok(record.map_or(outcome, |record| record.outcome))
     }
 
-    /// Keeps a text for people, until they delete it.
+    /// Stores a report for operators, which remains until they delete it.
     pub(crate) async fn report(&self, id: &str, text: &str) -> Result<(), Error> {
         tracing::error!(transaction = id, text, "a transaction needs an operator");
         let path = format!("{}/reports/{id}", self.root);
         Ok(make(&self.seat().await.client, &path, text).await?)
     }
 
-    /// The reports, each with the name of its transaction.
+    /// The reports, by transaction id.
     pub(crate) async fn reports(&self) -> Result<BTreeMap<String, String>, Error> {
         let texts = self.texts(&self.seat().await.client, "reports").await?;
         Ok(texts.into_iter().collect())
     }
 
-    /// The names and the data of all nodes in a folder. One that has gone meanwhile is left out.
+    /// The names and data of all children of a znode. A child that is deleted concurrently is
+    /// skipped.
     async fn texts(&self, client: &Client, folder: &str) -> Result<Vec<(String, String)>, Error> {
         let folder = format!("{}/{folder}", self.root);
         let names = client.children(&folder).await?;
@@ -211,7 +214,7 @@ impl Ledger {
         Ok(self.seat().await.client.delete(&path, None).await?)
     }
 
-    /// The epochs that live, with a watch that tells of a change, and those that have a folder.
+    /// The live epochs, the epochs that have a znode under `log`, and a watch on the live epochs.
     pub(crate) async fn epochs(
         &self,
         client: &Client,
@@ -224,18 +227,18 @@ impl Ledger {
         Ok((living, folders, watch))
     }
 
-    /// What the processes that live say of themselves, by their epochs.
+    /// The labels of the live processes, by epoch.
     pub(crate) async fn processes(&self, client: &Client) -> Result<BTreeMap<u64, String>, Error> {
         let texts = self.texts(client, "live").await?.into_iter();
         Ok(texts.filter_map(|(name, label)| Some((epoch_of(&name)?, label))).collect())
     }
 
-    /// No process has had this epoch yet.
+    /// The lowest epoch that has not been assigned yet.
     pub(crate) async fn next_epoch(&self, client: &Client) -> Result<u64, Error> {
         Ok(next_epoch(&client.get(&format!("{}/live", self.root)).await?.1))
     }
 
-    /// All that was recorded before by the processes of these epochs.
+    /// Everything recorded so far by dead processes and by the epochs that `wanted` selects.
     pub(crate) async fn view(
         &self,
         client: &Client,
@@ -287,7 +290,7 @@ impl Ledger {
             if !matches!(error, Refusal::Transaction { .. }) {
                 return Err(error);
             }
-            // Some are gone already, and none was deleted.
+            // Some records no longer exist, so the multi deleted none.
             let deletes: Vec<_> =
                 some.iter().map(|id| client.delete(&self.path(*id), None)).collect();
             for delete in deletes {
@@ -297,7 +300,7 @@ impl Ledger {
         Ok(())
     }
 
-    /// Deletes the folders of these epochs, if they are empty.
+    /// Deletes the `log` znodes of these epochs, if they have no children.
     pub(crate) async fn delete_folders(&self, client: &Client, epochs: impl Iterator<Item = u64>) {
         for epoch in epochs {
             let _ = client.delete(&format!("{}/log/{epoch}", self.root), None).await;
@@ -306,11 +309,11 @@ impl Ledger {
 }
 
 fn next_epoch(live: &Stat) -> u64 {
-    // The version counts all children that were created and all that were deleted.
+    // `cversion` counts both creations and deletions of children.
     u64::try_from((i64::from(live.cversion) + i64::from(live.num_children)) / 2).unwrap_or(0)
 }
 
-/// Creates a node, if it is missing.
+/// Creates a znode if it does not exist.
 pub(crate) async fn make(client: &Client, path: &str, data: &str) -> Result<(), Refusal> {
     match client.create(path, data.to_owned()).await {
         Ok(_) | Err(Refusal::NodeExists) => Ok(()),
@@ -318,7 +321,7 @@ pub(crate) async fn make(client: &Client, path: &str, data: &str) -> Result<(), 
     }
 }
 
-/// The number in the name that the ensemble has given to a process: `c-0000000012`.
+/// The epoch in the sequential znode name of a process, such as `c-0000000012`.
 pub(crate) fn epoch_of(name: &str) -> Option<u64> {
     name.strip_prefix("c-")?.parse().ok()
 }
@@ -327,5 +330,5 @@ pub(crate) fn unfit(path: String, why: &str) -> Refusal {
     Refusal::Unfit { path, why: why.to_owned() }
 }
 
-/// Reads that wait for their answers, and deletes in one request.
+/// The maximum number of reads in flight, and of deletes in one request.
 pub(crate) const AT_ONCE: usize = 500;

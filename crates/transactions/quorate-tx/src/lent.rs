@@ -1,4 +1,5 @@
-//! Branches that are worked on by connections of others: of programs in other languages.
+//! Lent branches, on which a client works over its own connection, such as a program in another
+//! language.
 
 use crate::{Advice, BranchName, Failure, Found, Listing, MariaDb, Postgres, Prepared, Resource};
 use atomic_commit::Outcome;
@@ -12,13 +13,13 @@ pub struct Lent<R>(pub R);
 /// The statements of a branch, for its own connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Sql {
-    /// Before the work.
+    /// To run before the work.
     pub begin: Vec<String>,
-    /// After it, and before the transaction commits.
+    /// To run after the work, before the transaction commits.
     pub prepare: Vec<String>,
-    /// If it has committed. Empty: the coordinator commits the branch.
+    /// To run if the transaction has committed. Empty, because the coordinator commits the branch.
     pub commit: Vec<String>,
-    /// If it was rolled back. They leave a prepared branch to the coordinator.
+    /// To run if the transaction was rolled back. They leave a prepared branch to the coordinator.
     pub roll_back: Vec<String>,
 }
 
@@ -27,13 +28,14 @@ pub struct Sql {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Statements {
-    /// Before the work.
+    /// To run before the work.
     pub begin: Vec<String>,
-    /// After it, and before the transaction commits.
+    /// To run after the work, before the transaction commits.
     pub prepare: Vec<String>,
-    /// In place of `prepare`, if the work has failed. If one of these fails too, close the connection.
+    /// To run instead of `prepare` if the work has failed. If one of these fails too, close the
+    /// connection.
     pub abandon: Vec<String>,
-    /// Safe in every state, and never needed.
+    /// Rolls back a branch that is not prepared. Safe to run in every state, and never required.
     pub roll_back: Vec<String>,
 }
 
@@ -74,7 +76,7 @@ impl Lent<MariaDb> {
 impl<R: Resource> Resource for Lent<R> {
     type Work = BranchName;
 
-    /// The client has prepared it already.
+    /// The client has already prepared the branch.
     const COMMITS_ALONE: bool = false;
     const IS_LENT: bool = true;
 

@@ -1,4 +1,4 @@
-//! Transactions over several databases: all of them commit, or none does, whoever dies.
+//! Transactions over several databases: all of them commit or none does, even if processes crash.
 //!
 //! ```no_run
 //! use mysql_async::prelude::Queryable;
@@ -22,19 +22,24 @@
 //! ```
 //!
 //! # How it works
-//! The databases prepare their branches: they make them durable, and keep them open. Then the
-//! ensemble gets a record of the commit, and the databases commit. If this process dies before the
-//! record is there, others roll the branches back, and else they commit them. So no process has to come
-//! back, and none has a log to lose.
+//! The databases prepare their branches: they make them durable, and keep them open. The
+//! coordinator then writes a commit record to the ensemble, and commits the branches. If this
+//! process crashes, other processes commit the branches if the record exists, and roll them back
+//! otherwise. So no process has to restart for recovery, and none has a local log to lose.
 //!
-//! That costs one write to the ensemble. A transaction that has written to one database only costs
-//! none, and neither does one that only reads.
+//! A commit costs one write to the ensemble. A transaction that writes to only one database, or
+//! only reads, costs none.
 //!
-//! # What it needs
+//! # Invariants
+//! - The crate never touches a prepared transaction that belongs to another ensemble or to other
+//!   software.
+//!
+//! # Requirements
 //! - An ensemble: Quorate over any engine, or ZooKeeper 3.5 or later.
-//! - PostgreSQL with `max_prepared_transactions` above 0: as many as there are connections.
+//! - PostgreSQL with `max_prepared_transactions` above 0. Set it to the number of connections.
 //! - MariaDB or MySQL with `innodb_flush_log_at_trx_commit = 1`.
-//! - The same user in all processes: only the one who has prepared a transaction may finish it.
+//! - The same database user in all processes, because only the user that prepared a transaction may
+//!   finish it.
 
 pub mod barrier;
 mod coordinator;

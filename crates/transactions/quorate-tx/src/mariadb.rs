@@ -1,16 +1,17 @@
-//! MariaDB and MySQL, by `XA`.
+//! MariaDB and MySQL as resources, using `XA`.
 //!
 //! A branch is detached from its connection as part of `XA PREPARE`. MySQL does that by default.
 //! MariaDB does it under `pseudo_slave_mode`, which `mariadb-binlog` uses for the same purpose.
 //!
-//! Otherwise MariaDB detaches a branch when its connection closes, in two steps: `THD::cleanup` offers
-//! the XID to other connections, and `THD::free_connection` later releases InnoDB's transaction. An
-//! `XA COMMIT` between the two finds nothing in InnoDB, answers OK, and removes the XID. The branch
-//! keeps its locks, and reappears at the next restart. No query shows when the second step is done.
+//! Otherwise MariaDB detaches a branch when its connection closes, in two steps: `THD::cleanup`
+//! offers the XID to other connections, and `THD::free_connection` later releases InnoDB's
+//! transaction. An `XA COMMIT` between the two finds nothing in InnoDB, returns OK, and removes the
+//! XID. The branch keeps its locks, and reappears at the next restart. No query shows when the
+//! second step is done.
 //!
-//! `XA PREPARE` takes the same two steps, but before it answers. A client that works on its own
-//! connection holds a named lock until it has that answer, and no other connection finishes a branch
-//! while the lock is held.
+//! `XA PREPARE` takes the same two steps, but before it returns. A client that works on its own
+//! connection holds a named lock until the statement has returned, and no other connection finishes
+//! a branch while the lock is held.
 
 use crate::error::{SetupError, resource_name};
 use crate::pool::{Driver, Fault, Lease, Pool, Rows, first};
@@ -33,7 +34,8 @@ pub struct MariaDb {
     reads_only: bool,
 }
 
-/// MySQL is handled by the same type as MariaDB. Its user needs the privilege `XA_RECOVER_ADMIN`.
+/// MySQL is handled by the same type as MariaDB. The database user needs the privilege
+/// `XA_RECOVER_ADMIN`.
 pub type MySql = MariaDb;
 
 struct Server {
@@ -45,13 +47,13 @@ struct Server {
 /// A connection.
 struct Link {
     conn: Conn,
-    /// How many seconds the database waits for this process within a transaction.
+    /// The idle timeout within a transaction that is set on this connection, in seconds.
     idle_limit: u64,
-    /// Which server it leads to.
+    /// The identity of the connected server.
     identity: String,
 }
 
-/// A connection with an open transaction. It is a [`Conn`] of `mysql_async`.
+/// A connection with an open transaction. It dereferences to a [`Conn`] of `mysql_async`.
 #[derive(Debug)]
 pub struct MariaDbWork {
     lease: Lease<Server>,
@@ -60,7 +62,7 @@ pub struct MariaDbWork {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
-    /// Without `XA`, for reading.
+    /// A read-only transaction, without `XA`.
     Reads,
     Works,
     Prepared,
@@ -68,18 +70,18 @@ enum Stage {
 
 impl MariaDb {
     /// A database with this name at this URL: `mysql://user:password@host:3306/database`. With
-    /// `?require_ssl=true` or `?sslrootcert=FILE` its connections are encrypted, and the server must
-    /// have a certificate from these authorities, or from those that Mozilla trusts.
+    /// `?require_ssl=true` or `?sslrootcert=FILE` connections use TLS. The server's certificate
+    /// must be issued by a CA in that file, or else by a CA that Mozilla trusts.
     ///
     /// # Errors
-    /// If one of them cannot be used.
+    /// If the name or the URL is invalid.
     pub fn new(name: &str, url: &str) -> Result<MariaDb, SetupError> {
         MariaDb::with(name, url, &[], CONNECTIONS_MAX)
     }
 
-    /// The same with statements for each new connection, such as `SET SESSION TRANSACTION ISOLATION
-    /// LEVEL SERIALIZABLE`, and with a limit on open branches. Up to 10 more connections list and
-    /// finish branches.
+    /// Like [`MariaDb::new`], with statements to run on each new connection, such as `SET SESSION
+    /// TRANSACTION ISOLATION LEVEL SERIALIZABLE`, and with a limit on open branches. Up to 10
+    /// additional connections list and finish branches.
     ///
     /// # Errors
     /// As for [`MariaDb::new`].
@@ -91,7 +93,7 @@ impl MariaDb {
     ) -> Result<MariaDb, SetupError> {
         let name = resource_name(name)?;
         let trust::Split { rest, root } = trust::split(url);
-        // The error of the library may repeat a part of the URL.
+        // The library's error may quote part of the URL, so it is not passed on.
         let options = Opts::from_url(&rest).map_err(|_| {
             let expected = "expected mysql://user:password@host:port/database".to_owned();
             SetupError::Parameters(name.clone(), expected)
@@ -113,8 +115,8 @@ impl MariaDb {
         Ok(MariaDb { pool: Pool::new(server, connections_max), reads_only: false })
     }
 
-    /// The same database for a branch that only reads, which needs no `XA`. The database does not tell
-    /// whether a branch has written anything.
+    /// The same database for a read-only branch, which needs no `XA`. The caller must declare this,
+    /// because the database does not report whether a branch has written anything.
     #[must_use]
     pub fn reading(&self) -> MariaDb {
         MariaDb { reads_only: true, ..self.clone() }
@@ -124,7 +126,7 @@ impl MariaDb {
     pub(crate) fn statements(branch: &BranchName, time: Option<Duration>) -> Statements {
         let xid = xid(branch);
         let limit = time.map_or("@@wait_timeout".to_owned(), |time| seconds(time).to_string());
-        // A lock is not waited for: only a client that repeats the branch can find it taken.
+        // Do not wait for the lock: only a client that repeats the branch can find it taken.
         let enter = format!(
             "SET @quorate_lock = GET_LOCK('{branch}', 0), @quorate_wait_timeout = @@wait_timeout, \
              SESSION wait_timeout = {limit}"
@@ -133,7 +135,7 @@ impl MariaDb {
             "SET @quorate_lock = RELEASE_LOCK('{branch}'), \
              SESSION wait_timeout = CAST(COALESCE(@quorate_wait_timeout, @@wait_timeout) AS UNSIGNED)"
         );
-        // It does nothing once the branch is prepared, because no transaction is open then.
+        // This does nothing once the branch is prepared, because no transaction is open then.
         let roll_back = format!(
             "/*M! BEGIN NOT ATOMIC DECLARE CONTINUE HANDLER FOR SQLEXCEPTION BEGIN END; \
              IF @@in_transaction THEN XA END {xid}; XA ROLLBACK {xid}; END IF; END */"
@@ -142,8 +144,8 @@ impl MariaDb {
         Statements {
             begin: vec![format!("XA START {xid}"), enter],
             prepare: vec![end.clone(), format!("{PREPARE} {xid}"), leave.clone()],
-            // In MySQL, which has no conditions outside of stored programs, the first statement fails
-            // unless the branch is open, and the second one must not run then.
+            // MySQL has no conditionals outside of stored programs. There the first statement fails
+            // unless the branch is open, and the second must not run after that failure.
             abandon: vec![
                 format!("{roll_back} /*!80000 {end} */"),
                 format!("/*M! DO 0 */ /*!80000 XA ROLLBACK {xid} */"),
@@ -153,9 +155,9 @@ impl MariaDb {
         }
     }
 
-    /// The branch under the name that it is listed with, and whether a client is still preparing it.
+    /// The name under which the branch is listed, and whether a client is still preparing it.
     async fn look_for(&self, branch: &BranchName) -> Result<Option<(BranchName, bool)>, Failure> {
-        // The lock is read after the list: it was taken before the branch was prepared.
+        // Read the lock after the list, because the lock was taken before the branch was prepared.
         let sql = format!("{LIST}; SELECT IS_USED_LOCK('{branch}')");
         let rows = self.pool.query(&sql).await?;
         let names = self.read_list(&rows)?.branches.into_iter();
@@ -164,7 +166,7 @@ impl MariaDb {
         Ok(name.map(|name| (name, is_locked)))
     }
 
-    /// Reads the answer to [`LIST`].
+    /// Parses the result of [`LIST`].
     fn read_list(&self, rows: &Rows) -> Result<Listing, Failure> {
         if !["0", "OFF"].contains(&variable(rows, "read_only")) {
             return Err(self.pool.not_primary("read-only"));
@@ -173,7 +175,8 @@ impl MariaDb {
             let [format, length, _, data] = &row[..] else { return None };
             let (transaction, part) =
                 data.split_at_checked(length.parse().ok()?).unwrap_or((data, ""));
-            // The XID of other software keeps its format number, so that it is not taken for ours.
+            // An XID of other software keeps its format number, so that it is not mistaken for
+            // Quorate's.
             let prefix = if format == FORMAT { String::new() } else { format!("{format}:") };
             Some(Prepared { name: format!("{prefix}{transaction}/{part}"), age: None })
         });
@@ -232,9 +235,10 @@ impl Driver for Server {
                     some.into_iter().map(|row| row.unwrap().into_iter().map(text).collect()),
                 );
             }
-            // The error of a later statement shows only here.
+            // An error of a later statement surfaces only here.
             results.drop_result().await?;
-            // A list is evidence only about the server that made it.
+            // A list is valid only for the server that produced it, so prepend that server's
+            // identity.
             if sql.starts_with(LIST) {
                 rows.insert(0, vec![link.identity.clone()]);
             }
@@ -318,7 +322,7 @@ impl Resource for MariaDb {
     ) -> Result<Found, Failure> {
         let Some(work) = work else { return self.finish_left(branch, outcome).await };
         if work.stage == Stage::Works {
-            // This fails if the branch has ended already, and the rollback works all the same.
+            // This fails if the branch has already ended, but the rollback still works.
             let _ = work.lease.run(&format!("XA END {}", xid(branch))).await;
         }
         let sql = match work.stage {
@@ -328,7 +332,7 @@ impl Resource for MariaDb {
         let found = found(work.lease.run(&sql).await)?;
         work.lease.is_clean = true;
         if found == Found::Nothing && work.stage == Stage::Prepared {
-            // The answer is the same while another connection tries to finish the branch.
+            // The database returns the same error while another connection is finishing the branch.
             return self.finish_left(branch, outcome).await;
         }
         Ok(found)
@@ -351,14 +355,14 @@ impl Resource for MariaDb {
         if first(&self.pool.query(&sql).await?).is_empty() {
             return Ok(());
         }
-        // A client may have rolled back in a way of its own, and kept the lock. Only the attempt to
-        // start a branch shows whether it is open.
+        // A client may have rolled back with its own statements and kept the lock. Only an attempt
+        // to start the branch shows whether it is open.
         let xid = xid(branch);
         match self.pool.query(&format!("XA START {xid}; XA END {xid}; XA ROLLBACK {xid}")).await {
             Err(fault) if fault.code == DUPLICATE_XID => {}
             other => return Ok(other.map(drop)?),
         }
-        // One request, so that the number cannot be from before a restart of the database.
+        // Use one request, so that the connection id cannot date from before a database restart.
         let kill = format!("SET @quorate_holder = IS_USED_LOCK('{branch}'); KILL @quorate_holder");
         match self.pool.execute(&kill).await {
             Err(fault) if fault.code != UNKNOWN_CONNECTION => Err(fault.failure),
@@ -394,12 +398,12 @@ fn finish(branch: &BranchName, outcome: Outcome) -> String {
     format!("{verb} {}", xid(branch))
 }
 
-/// What the answer to [`finish`] means.
+/// Interprets the result of the statement from [`finish`].
 fn found(answer: Result<Rows, Fault>) -> Result<Found, Failure> {
     match answer {
         Ok(_) => Ok(Found::Branch),
         Err(fault) if fault.code == UNKNOWN_XID => Ok(Found::Nothing),
-        // MariaDB's answer for a detached branch that has written nothing.
+        // MariaDB returns this for a detached branch that has written nothing.
         Err(fault) if fault.code == ROLLED_BACK => Ok(Found::Branch),
         Err(fault) => Err(fault.failure),
     }
@@ -409,7 +413,7 @@ fn variable<'a>(rows: &'a Rows, name: &str) -> &'a str {
     rows.iter().find(|row| row.len() == 2 && row[0] == name).map_or("", |row| &row[1])
 }
 
-/// MariaDB's number for the server, MySQL's, or the address of a server that has neither.
+/// The server's identity: MariaDB's `server_uid`, MySQL's `server_uuid`, or else its address.
 fn identity(rows: &Rows) -> String {
     match (variable(rows, "server_uid"), variable(rows, "server_uuid")) {
         ("", "") => format!("{}:{}", variable(rows, "hostname"), variable(rows, "port")),
@@ -417,7 +421,7 @@ fn identity(rows: &Rows) -> String {
     }
 }
 
-/// The identifier as `XA` takes it.
+/// The XID of a branch, in the syntax of `XA` statements.
 fn xid(branch: &BranchName) -> String {
     format!("'{}','{}',{FORMAT}", branch.transaction(), branch.part())
 }
@@ -426,7 +430,7 @@ fn seconds(time: Duration) -> u64 {
     time.as_secs().min(2_000_000) + 1
 }
 
-/// Tells a refusal from an unknown outcome.
+/// Classifies an error as a rejection or an unknown outcome.
 fn fault(error: &Error) -> Fault {
     let Error::Server(error) = error else {
         return Fault { code: String::new(), failure: Failure::Unclear(error.to_string()) };
@@ -455,23 +459,23 @@ impl DerefMut for MariaDbWork {
 
 impl fmt::Debug for MariaDb {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // The options may have a password.
+        // The options may contain a password.
         f.debug_tuple("MariaDb").field(&self.pool.driver.name).finish()
     }
 }
 
-/// Marks identifiers of this software: "Qtx" in ASCII.
+/// The format id of Quorate's XIDs: "Qtx" in ASCII.
 const FORMAT: &str = "5338232";
-/// Since then, MariaDB's prepared transactions survive their connection.
+/// The first MariaDB release in which prepared transactions survive their connection.
 const OLDEST: (u16, u16, u16) = (10, 5, 0);
-/// Only MariaDB runs what is in `/*M! */`, and only MySQL what is in `/*!80000 */`.
+/// Only MariaDB executes text in `/*M! */`, and only MySQL executes text in `/*!80000 */`.
 const PREPARE: &str = "/*M! SET STATEMENT pseudo_slave_mode = 1 FOR */ XA PREPARE";
 const IDLE_LIMIT: &str = "/*M! idle_transaction_timeout */ /*!80000 wait_timeout */";
 const VARIABLES: &str = "SHOW VARIABLES WHERE Variable_name IN \
     ('server_uid', 'server_uuid', 'hostname', 'port', 'xa_detach_on_prepare')";
 const LIST: &str = "SELECT 'read_only', @@read_only; XA RECOVER";
 const DURABILITY: &str = "SELECT @@innodb_flush_log_at_trx_commit";
-/// The database does not tell which InnoDB transaction is which branch.
+/// Lists blocked statements. The database does not report which InnoDB transaction is which branch.
 const WAITING: &str = "SELECT CONCAT('InnoDB transaction ', b.trx_id), \
     LEFT(COALESCE(r.trx_query, ''), 200) FROM /*M! information_schema.innodb_lock_waits */ \
     /*!80000 (SELECT requesting_engine_transaction_id requesting_trx_id, \
@@ -479,15 +483,16 @@ const WAITING: &str = "SELECT CONCAT('InnoDB transaction ', b.trx_id), \
     JOIN information_schema.innodb_trx r ON r.trx_id = w.requesting_trx_id \
     JOIN information_schema.innodb_trx b ON b.trx_id = w.blocking_trx_id \
     WHERE b.trx_mysql_thread_id = 0";
-/// Young ones are left out, because the table is a cache.
+/// Counts detached transactions. Recent ones are excluded, because the table is a cache.
 const DETACHED: &str = "SELECT COUNT(*) FROM information_schema.innodb_trx WHERE \
     trx_mysql_thread_id = 0 AND trx_state = 'RUNNING' AND trx_started < NOW() - INTERVAL 1 MINUTE";
-/// The databases themselves take 151 by default, from all their clients.
+/// The default limit on open branches. The databases accept 151 connections in total by default.
 const CONNECTIONS_MAX: usize = 50;
 const UNKNOWN_CONNECTION: &str = "1094";
 const UNKNOWN_XID: &str = "1397";
 const RESOURCE_MANAGER_ERROR: u16 = 1401;
 const ROLLED_BACK: &str = "1402";
 const DUPLICATE_XID: &str = "1440";
-/// The server stops, has too many connections, has ended this one, or has interrupted the statement.
+/// Error codes for: the server is shutting down, has too many connections, has closed this
+/// connection, or has interrupted the statement.
 const ENDS: [u16; 8] = [1040, 1053, 1152, 1180, 1317, 1927, 2013, 4031];

@@ -1,4 +1,4 @@
-//! The format in which outcomes are kept after their records are deleted: four bits each.
+//! The format in which outcomes are retained after their records are deleted: four bits each.
 //!
 //! `ROOT/outcomes/EPOCH` has a [`Header`], and its child `N` has the [`Mark`]s of the transactions
 //! from `N * BLOCK` on. The mark of a commit is written in the same request as its record, so a
@@ -8,11 +8,12 @@ use atomic_commit::Outcome;
 use std::fmt;
 use std::time::Duration;
 
-/// How long and how completely a process keeps its outcomes.
+/// How long and how completely a process retains its outcomes.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Retention {
     pub(crate) time: Duration,
-    /// Every commit is recorded, so a missing mark means an abort once the process is gone.
+    /// Whether every commit is recorded, so that a missing mark means abort once the process has
+    /// ended.
     pub(crate) is_complete: bool,
 }
 
@@ -22,15 +23,17 @@ impl Retention {
     }
 }
 
-/// An outcome. The kinds of commit differ in what a prepared branch means that turns up afterwards.
+/// A retained outcome. The kinds of commit differ in how to interpret a prepared branch that
+/// appears later.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Mark {
     Aborted = 1,
-    /// The database has lost the commit of that branch.
+    /// A later prepared branch means that the database has lost its commit.
     Committed = 2,
-    /// The database has lost the commit, or a client has run the statements of its branch twice.
+    /// A later prepared branch means that the database has lost its commit, or that a client has
+    /// run the branch's statements twice.
     CommittedLent = 3,
-    /// The statements of a branch were handed out twice, so it is a duplicate.
+    /// The statements of a branch were handed out twice, so a later prepared branch is a duplicate.
     CommittedShared = 4,
 }
 
@@ -47,7 +50,7 @@ impl Mark {
         if self == Mark::Aborted { Outcome::Abort } else { Outcome::Commit }
     }
 
-    /// Sets it, unless the transaction has a mark.
+    /// Sets the mark, unless the transaction already has one.
     pub(crate) fn put(self, block: &mut Vec<u8>, number: u64) {
         let (at, shift) = position(number);
         block.resize(block.len().max(at + 1), 0);
@@ -61,14 +64,14 @@ fn position(number: u64) -> (usize, u8) {
     ((number % BLOCK / 2) as usize, if number.is_multiple_of(2) { 0 } else { 4 })
 }
 
-/// What is kept of one epoch, as words `NAME=NUMBER`.
+/// The retention metadata of one epoch, stored as words `NAME=NUMBER`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Header {
     /// The marks of lower numbers have expired.
     pub(crate) low: u64,
     pub(crate) keep_ms: u64,
     pub(crate) is_complete: bool,
-    /// When a sweep found the process gone, by the ensemble's clock; 0 before that.
+    /// When a sweep detected that the process had ended, by the ensemble's clock; 0 before that.
     pub(crate) ended_ms: u64,
 }
 
@@ -78,7 +81,7 @@ impl Header {
         Header { low: first, keep_ms, is_complete: retention.is_complete, ended_ms: 0 }
     }
 
-    /// Reads what [`fmt::Display`] writes, and skips words that later releases add.
+    /// Parses the output of [`fmt::Display`], and skips words that later releases add.
     pub(crate) fn parse(data: &[u8]) -> Option<Header> {
         let text = std::str::from_utf8(data).ok()?;
         let field = |name: &str| {
@@ -92,8 +95,8 @@ impl Header {
         })
     }
 
-    /// Whether the process can have used this number, given how many blocks it has. Others belong to
-    /// an epoch of the same number from before a reset.
+    /// Whether the process can have used this number, given how many blocks it has. Other numbers
+    /// belong to an epoch with the same number from before a reset.
     pub(crate) fn covers(&self, number: u64, blocks: i32) -> bool {
         let written = u64::try_from(blocks).unwrap_or(0) * BLOCK;
         number.checked_sub(self.low).is_some_and(|offset| offset < written + UNMARKED_MAX)
@@ -108,9 +111,10 @@ impl fmt::Display for Header {
     }
 }
 
-/// Transactions in one block of 2 KiB. Each batch of commits rewrites its block.
+/// The number of transactions in one 2 KiB block. Each batch of commits rewrites its block.
 pub(crate) const BLOCK: u64 = 4_096;
-/// More transactions than a process can begin after its last mark, before its session ends.
+/// An upper bound on the transactions that a process can begin between its last mark and the end of
+/// its session.
 const UNMARKED_MAX: u64 = 10_000_000;
 
 #[cfg(test)]

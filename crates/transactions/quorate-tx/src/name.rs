@@ -1,7 +1,8 @@
-//! What a branch is called in its database, so that every process knows what it belongs to.
+//! The name of a branch in its database, from which every process can identify its transaction.
 //!
-//! The text is `quorate/DOMAIN/EPOCH-NUMBER/BRANCH`, or ends in `BRANCH.HOLDER`. The domain is that of an ensemble: databases may
-//! have prepared transactions of others, and of other people's software, and nobody touches these.
+//! The name is `quorate/DOMAIN/EPOCH-NUMBER/BRANCH`, or ends in `BRANCH.HOLDER`. The domain
+//! identifies an ensemble. A database may also hold prepared transactions of other ensembles and
+//! other software, and this crate never touches those.
 
 use atomic_commit::manager::Branch;
 use atomic_commit::sweep::Id;
@@ -10,34 +11,35 @@ use std::fmt;
 /// The name of one branch in its database.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct BranchName {
-    /// Which ensemble knows the outcome.
+    /// Identifies the ensemble that stores the outcome.
     pub domain: Domain,
     /// The transaction.
     pub id: Id,
-    /// Its part.
+    /// The index of the branch in the transaction.
     pub branch: Branch,
-    /// 0, or in names from earlier releases the number of the connection that prepared the branch.
+    /// Always 0, except in names from earlier releases, where it is the id of the connection that
+    /// prepared the branch.
     pub holder: u32,
 }
 
-/// The name of an ensemble's transactions: eight letters and digits that were drawn at random.
+/// The namespace of an ensemble's transactions: eight random letters and digits.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Domain([u8; Domain::LENGTH]);
 
 impl Domain {
     const LENGTH: usize = 8;
 
-    /// Draws a new one.
+    /// Generates a random domain.
     ///
     /// # Errors
-    /// If the system gives no random numbers.
+    /// If the operating system provides no random numbers.
     pub fn draw() -> Result<Domain, getrandom::Error> {
         let mut bytes = [0; Domain::LENGTH];
         getrandom::fill(&mut bytes)?;
         Ok(Domain(bytes.map(|byte| DIGITS[usize::from(byte) % DIGITS.len()])))
     }
 
-    /// Reads what [`fmt::Display`] writes.
+    /// Parses the output of [`fmt::Display`].
     #[must_use]
     pub fn parse(text: &str) -> Option<Domain> {
         let bytes: [u8; Domain::LENGTH] = text.as_bytes().try_into().ok()?;
@@ -58,13 +60,13 @@ impl fmt::Debug for Domain {
 }
 
 impl BranchName {
-    /// What all branches of the transaction share.
+    /// The prefix of the name that all branches of the transaction share.
     #[must_use]
     pub fn transaction(&self) -> String {
         format!("{PREFIX}{}/{}", self.domain, show_id(self.id))
     }
 
-    /// Reads what [`fmt::Display`] writes. `None` for the name of somebody else.
+    /// Parses the output of [`fmt::Display`]. Returns `None` for a name from other software.
     #[must_use]
     pub fn parse(text: &str) -> Option<BranchName> {
         let (domain, rest) = text.strip_prefix(PREFIX)?.split_once('/')?;
@@ -81,13 +83,13 @@ impl BranchName {
         })
     }
 
-    /// Whether both mean the same branch, whichever connection has it.
+    /// Whether both names refer to the same branch, ignoring `holder`.
     #[must_use]
     pub fn is_same(&self, other: &BranchName) -> bool {
         (self.domain, self.id, self.branch) == (other.domain, other.id, other.branch)
     }
 
-    /// What only this branch of the transaction has.
+    /// The suffix of the name that distinguishes this branch within the transaction.
     #[must_use]
     pub fn part(&self) -> String {
         let BranchName { branch, holder, .. } = self;
@@ -101,27 +103,27 @@ impl fmt::Display for BranchName {
     }
 }
 
-/// A transaction as people see it: `EPOCH-NUMBER`.
+/// Formats a transaction id as `EPOCH-NUMBER`.
 #[must_use]
 pub fn show_id(id: Id) -> String {
     format!("{}-{}", id.epoch, id.number)
 }
 
-/// Reads what [`show_id`] writes.
+/// Parses the output of [`show_id`].
 #[must_use]
 pub fn parse_id(text: &str) -> Option<Id> {
     let (epoch, number) = text.split_once('-')?;
     Some(Id { epoch: parse_number(epoch)?, number: parse_number(number)? })
 }
 
-/// A number in the one way in which it is written. Else two names would mean one branch.
+/// Parses a number in canonical form only, so that two names cannot refer to one branch.
 pub(crate) fn parse_number(text: &str) -> Option<u64> {
     let number = text.parse::<u64>().ok()?;
     (number.to_string() == text).then_some(number)
 }
 
 const PREFIX: &str = "quorate/";
-/// Five bits each. Letters and digits that look alike are missing.
+/// Five bits per character. Letters and digits that look alike are omitted.
 const DIGITS: &[u8; 32] = b"abcdefghijkmnpqrstuvwxyz23456789";
 
 #[cfg(test)]
@@ -135,7 +137,7 @@ mod tests {
         let domain = Domain::draw().expect("the system has random numbers");
         let name = BranchName { domain, id: Id { epoch, number }, branch: 12, holder: 4711 };
         assert_eq!(BranchName::parse(&name.to_string()), Some(name.clone()));
-        // XA takes 64 bytes, and PostgreSQL 199.
+        // XA allows 64 bytes, and PostgreSQL 199.
         assert!(name.transaction().len() <= 64, "{name}");
         assert!(name.to_string().starts_with(&name.transaction()));
         assert_eq!(show_id(name.id), "4294967295-18446744073709551615");

@@ -1,4 +1,4 @@
-//! Reads and expires the outcomes that the ensemble keeps. `marks` has their format.
+//! Reads and expires the outcomes that the ensemble retains. `marks` defines their format.
 
 use crate::Error;
 use crate::coordinator::{Coordinator, Shared};
@@ -12,18 +12,18 @@ use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-/// How far a transaction is, as any process can learn it from the ensemble.
+/// The status of a transaction, which any process can read from the ensemble.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Status {
-    /// The process with this label lives, and has recorded no outcome.
+    /// The process with this label is alive, and has not recorded an outcome.
     InProgress(String),
-    /// It is decided, and some branches may not have committed yet.
+    /// The commit is decided, but some branches may not have committed yet.
     Committing,
     /// All branches have committed.
     Committed,
-    /// It will never commit.
+    /// The transaction will never commit.
     Aborted,
-    /// The ensemble has never seen it, or its outcome has expired.
+    /// The ensemble has never seen the transaction, or its outcome has expired.
     NotKnown,
 }
 
@@ -40,10 +40,11 @@ impl Status {
 }
 
 impl Coordinator {
-    /// How far a transaction of any process is. See [`Setup::keep_outcomes`](crate::Setup::keep_outcomes).
+    /// The status of a transaction of any process. See
+    /// [`Setup::keep_outcomes`](crate::Setup::keep_outcomes).
     ///
     /// # Errors
-    /// If the ensemble cannot be asked.
+    /// If the ensemble cannot be queried.
     pub async fn status(&self, id: Id) -> Result<Status, Error> {
         let ledger = &self.shared.ledger;
         let seat = ledger.seat().await;
@@ -53,8 +54,8 @@ impl Coordinator {
             return Ok(Status::NotKnown);
         }
         let has_ended = is_own && !self.shared.under_way().contains_key(&id);
-        // The order matters. A process that is seen gone has made all its records before, and a block
-        // that has expired is seen in the header after it.
+        // The order of the reads matters. A process that is seen as ended has already written all
+        // its records, and the expiry of a block is visible in a header that is read afterwards.
         let (client, outcomes) = (&seat.client, ledger.outcomes_path(id.epoch));
         client.sync(&ledger.root).await?;
         let (existed, live) = (client.exists(&outcomes), client.get(&ledger.live_path(id.epoch)));
@@ -81,7 +82,7 @@ impl Coordinator {
     }
 }
 
-/// When a process next looks for expired outcomes.
+/// The schedule on which a process checks for expired outcomes.
 #[derive(Debug, Default)]
 pub(crate) struct Expiry {
     last: Option<Instant>,
@@ -105,7 +106,8 @@ impl Ledger {
 }
 
 impl Shared {
-    /// Deletes expired outcomes: this process's oldest ones, and those of processes that are gone.
+    /// Deletes expired outcomes: the oldest ones of this process, and those of processes that have
+    /// ended.
     pub(crate) async fn expire(&self, seat: &Seat, expiry: &mut Expiry) -> Result<(), Error> {
         let (ledger, client) = (&self.ledger, &seat.client);
         let every = (ledger.retention.time / 4).min(EXPIRE_EVERY);
@@ -159,7 +161,8 @@ impl Shared {
     }
 }
 
-/// Starts the clock of an ended epoch, or deletes it when its time is over. Returns that time.
+/// Starts the retention period of an ended epoch, or deletes the epoch once that period is over.
+/// Returns the end of the period.
 async fn expire_ended(client: &Client, path: &str, now: u64) -> Result<u64, Refusal> {
     let (data, stat) = client.get(path).await?;
     let Some(mut header) = Header::parse(&data) else { return Ok(u64::MAX) };
@@ -173,7 +176,8 @@ async fn expire_ended(client: &Client, path: &str, now: u64) -> Result<u64, Refu
         // A block that is already deleted must not read as aborts.
         header.is_complete = false;
         client.set(path, header.to_string(), None).await?;
-        // The list of a busy process's blocks can be larger than one answer. They are consecutive.
+        // A busy process can have more blocks than fit in one response. Their numbers are
+        // consecutive.
         let unlisted = u64::try_from(stat.num_children - LISTED_MAX).unwrap_or(0);
         let first = header.low / BLOCK;
         for block in first..first + unlisted {
@@ -189,7 +193,7 @@ async fn expire_ended(client: &Client, path: &str, now: u64) -> Result<u64, Refu
     Ok(due)
 }
 
-/// The children of a node that are numbers, in order.
+/// The numeric children of a znode, sorted.
 async fn numbers(client: &Client, path: &str) -> Result<Vec<u64>, Refusal> {
     let names = client.children(path).await?;
     let mut numbers: Vec<u64> = names.iter().filter_map(|name| name.parse().ok()).collect();

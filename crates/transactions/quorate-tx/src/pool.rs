@@ -32,7 +32,8 @@ pub(crate) struct Pool<D: Driver> {
     pub(crate) driver: D,
     idle: Mutex<Vec<(D::Connection, Instant)>>,
     for_branches: Arc<Semaphore>,
-    /// Separate, because all branches may be waiting for the locks of one that must be finished.
+    /// A separate limit, because all branches may be waiting for the locks of a branch that must be
+    /// finished.
     for_queries: Arc<Semaphore>,
 }
 
@@ -80,13 +81,13 @@ impl<D: Driver> Pool<D> {
         }
     }
 
-    /// Like [`Pool::query`], but never twice: the caller must know whether a try was lost.
+    /// Like [`Pool::query`], but without retries: the caller must know whether an attempt was lost.
     pub(crate) async fn execute(self: &Arc<Pool<D>>, sql: &str) -> Result<Rows, Fault> {
         self.take(&self.for_queries).await?.run_last(sql).await
     }
 
-    /// The server that has answered is not the primary. Closes the idle connections, because the
-    /// address may lead to the primary by now.
+    /// The failure for a server that is not the primary. Also closes the idle connections, because
+    /// the address may resolve to the primary by now.
     pub(crate) fn not_primary(&self, what: &str) -> Failure {
         self.idle().clear();
         Failure::Unclear(format!("it is {what}, and only the primary knows what is prepared"))
@@ -127,7 +128,7 @@ impl<D: Driver> Lease<D> {
     pub(crate) async fn run(&mut self, sql: &str) -> Result<Rows, Fault> {
         let result = D::run(self, sql).await;
         if result.as_ref().is_err_and(Fault::is_unclear) {
-            // What ended this connection has usually ended the idle ones too.
+            // Whatever broke this connection has usually broken the idle ones too.
             self.pool.idle().clear();
         }
         result

@@ -1,4 +1,4 @@
-//! PostgreSQL, by `PREPARE TRANSACTION`.
+//! PostgreSQL as a resource, using `PREPARE TRANSACTION`.
 //!
 //! All statements use the simple query protocol, and no setting outlasts its transaction, so that
 //! PgBouncer may be in transaction mode.
@@ -23,8 +23,8 @@ use tokio_postgres_rustls::MakeRustlsConnect;
 
 /// A PostgreSQL database, of version 10 or later, with `max_prepared_transactions` above 0.
 ///
-/// A transaction that has written nothing there is not prepared. One with temporary tables, `LISTEN`
-/// or `NOTIFY` cannot be: PostgreSQL refuses that.
+/// A branch that has written nothing need not be prepared. PostgreSQL refuses to prepare a branch
+/// that uses temporary tables, `LISTEN` or `NOTIFY`.
 #[derive(Clone)]
 pub struct Postgres {
     pool: Arc<Pool<Server>>,
@@ -33,41 +33,41 @@ pub struct Postgres {
 struct Server {
     name: String,
     config: Config,
-    /// How to encrypt connections, if they have to be.
+    /// The TLS settings, if connections must be encrypted.
     tls: Option<MakeRustlsConnect>,
-    /// Statements for each new connection.
+    /// Statements to run on each new connection.
     setup: String,
     identity: LastSeen,
-    /// The last transaction has written something. Then the next one is assumed to write too, which
-    /// saves a round trip, and at worst prepares a branch needlessly.
+    /// Whether the last transaction wrote anything. If so, the next one is assumed to write too,
+    /// which saves a round trip, and at worst prepares a branch needlessly.
     writes: AtomicBool,
 }
 
-/// A connection with an open transaction. It is a [`Client`] of `tokio_postgres`.
+/// A connection with an open transaction. It dereferences to a [`Client`] of `tokio_postgres`.
 #[derive(Debug)]
 pub struct PostgresWork {
     lease: Lease<Server>,
     is_prepared: bool,
-    /// The transaction ID, once it has written.
+    /// PostgreSQL's transaction ID, once the branch has written.
     number: String,
 }
 
 impl Postgres {
-    /// A database with this name, and what `tokio_postgres` needs to reach it: a text such as
-    /// `host=db1 user=app dbname=bank`, or a URL. Of several hosts, the primary is used.
+    /// A database with this name and these `tokio_postgres` connection parameters: a string such as
+    /// `host=db1 user=app dbname=bank`, or a URL. If several hosts are given, the primary is used.
     ///
-    /// With `sslmode=require` or `sslrootcert=FILE` its connections are encrypted, and the server must
-    /// have a certificate from these authorities, or from those that the operating system trusts.
+    /// With `sslmode=require` or `sslrootcert=FILE` connections use TLS. The server's certificate
+    /// must be issued by a CA in that file, or else by a CA that the operating system trusts.
     ///
     /// # Errors
-    /// If one of them cannot be used.
+    /// If the name or the parameters are invalid.
     pub fn new(name: &str, parameters: &str) -> Result<Postgres, SetupError> {
         Postgres::with(name, parameters, "", CONNECTIONS_MAX)
     }
 
-    /// The same with statements for each new connection, such as `SET
+    /// Like [`Postgres::new`], with statements to run on each new connection, such as `SET
     /// default_transaction_isolation = serializable`, and with a limit on open branches. Up to 10
-    /// more connections list and finish branches.
+    /// additional connections list and finish branches.
     ///
     /// # Errors
     /// As for [`Postgres::new`].
@@ -80,7 +80,7 @@ impl Postgres {
         let name = resource_name(name)?;
         let trust::Split { rest, root } = trust::split(parameters);
         let fail = |text| SetupError::Parameters(name.clone(), text);
-        // The error of the library repeats no value.
+        // The library's error does not quote any parameter value.
         let mut config = rest.parse::<Config>().map_err(|error| fail(words(&error)))?;
         let hosts = config.get_hosts().len().max(config.get_hostaddrs().len());
         if hosts > 1 && config.get_target_session_attrs() == TargetSessionAttrs::Any {
@@ -109,7 +109,7 @@ impl Postgres {
         Statements { begin, prepare, abandon: roll_back.clone(), roll_back }
     }
 
-    /// Whether the transaction with this ID has committed. `None` if it is too old to tell.
+    /// The outcome of the PostgreSQL transaction with this ID. `None` if the ID is too old.
     async fn status(&self, number: &str) -> Result<Option<Outcome>, Failure> {
         // A record in the ensemble may hold any text.
         let Ok(number) = number.parse::<u64>() else { return Ok(None) };
@@ -129,8 +129,9 @@ impl Postgres {
         Err(Failure::Unclear("its transaction is still in progress".to_owned()))
     }
 
-    /// Asks for the transaction ID, and runs `command` in the same request. After a failed statement,
-    /// `PREPARE TRANSACTION` and `COMMIT` would roll back without an error; the query fails instead.
+    /// Queries the transaction ID, and runs `command` in the same request. After a failed
+    /// statement, `PREPARE TRANSACTION` and `COMMIT` would roll back without an error; the query
+    /// fails instead.
     async fn end_with(&self, work: &mut PostgresWork, command: &str) -> Result<(), Failure> {
         let rows = work.lease.run(&format!("SELECT txid_current_if_assigned(); {command}")).await?;
         first(&rows).clone_into(&mut work.number);
@@ -219,7 +220,8 @@ impl Resource for Postgres {
         work: &mut PostgresWork,
         _branch: &BranchName,
     ) -> Result<(), Failure> {
-        // With its ID, another connection can ask for the outcome if this one is lost now.
+        // With the transaction ID, another connection can query the outcome if this one is lost
+        // now.
         if work.number.is_empty() {
             self.end_with(work, "").await?;
         }
@@ -244,7 +246,7 @@ impl Resource for Postgres {
             (Outcome::Abort, true) => format!("ROLLBACK PREPARED '{branch}'"),
             (Outcome::Abort, false) => "ROLLBACK".to_owned(),
         };
-        // A standby refuses both commands with another code than that for a missing branch.
+        // A standby rejects both commands with a different code than for a missing branch.
         let done = match work {
             Some(work) => work.lease.run_last(&command).await,
             None => self.pool.execute(&command).await,
@@ -281,7 +283,8 @@ impl Resource for Postgres {
     }
 
     async fn disconnect(&self, branch: &BranchName) -> Result<(), Failure> {
-        // The name is local to the transaction, so a client that has moved on does not have it.
+        // `application_name` is local to the transaction, so a client that has moved on no longer
+        // matches.
         let sql = "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name =";
         self.pool.query(&format!("{sql} '{branch}'")).await?;
         Ok(())
@@ -315,7 +318,7 @@ impl Deref for PostgresWork {
 
 impl fmt::Debug for Postgres {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // The parameters may have a password.
+        // The parameters may contain a password.
         f.debug_tuple("Postgres").field(&self.pool.driver.name).finish()
     }
 }
@@ -333,28 +336,28 @@ where
     Ok(client)
 }
 
-/// Releases the locks of a client that hangs.
+/// The statement that sets an idle timeout, which releases the locks of a client that hangs.
 fn idle_limit(time: Duration) -> String {
     let seconds = time.as_secs().min(2_000_000) + 1;
     format!("SET LOCAL idle_in_transaction_session_timeout = '{seconds}s'")
 }
 
-/// Tells a refusal from an unknown outcome.
+/// Classifies an error as a rejection or an unknown outcome.
 fn fault(error: &tokio_postgres::Error) -> Fault {
     let Some(reason) = error.as_db_error() else {
         return Fault { code: String::new(), failure: Failure::Unclear(words(error)) };
     };
     let code = reason.code().code();
     let text = format!("{} ({code})", reason.message());
-    // These end the connection, or say that another one is finishing the branch, or that the server
-    // is a standby.
+    // These codes mean that the connection has ended, that another connection is finishing the
+    // branch, or that the server is a standby.
     let classes = ["57", "08", "55", "53", "25P03", "25006"];
     let is_unclear = classes.iter().any(|class| code.starts_with(class));
     let failure = if is_unclear { Failure::Unclear(text) } else { Failure::Refused(text) };
     Fault { code: code.to_owned(), failure }
 }
 
-/// An error with its causes: the library keeps these apart.
+/// Formats an error together with its causes, which the library's message omits.
 fn words(error: &dyn std::error::Error) -> String {
     let causes = std::iter::successors(error.source(), |error| error.source());
     causes.fold(error.to_string(), |text, cause| format!("{text}: {cause}"))
@@ -362,14 +365,15 @@ fn words(error: &dyn std::error::Error) -> String {
 
 /// A standby has its primary's identity, but lags, and lists no prepared transactions.
 const STANDBY: &str = "a standby";
-/// PostgreSQL itself takes 100 by default, from all its clients.
+/// The default limit on open branches. PostgreSQL accepts 100 connections in total by default.
 const CONNECTIONS_MAX: usize = 50;
-/// Without a limit, a host that is switched off would hide the ones after it for minutes.
+/// Without a connect timeout, a host that is powered off would block the hosts after it for
+/// minutes.
 const NEXT_HOST_AFTER: Duration = Duration::from_secs(3);
-/// A cluster has its number from `initdb`, and its standbys have the same.
+/// `initdb` assigns a cluster its system identifier, which its standbys share.
 const IDENTITY: &str = "SELECT system_identifier || '.' || (SELECT oid FROM pg_database \
     WHERE datname = current_database()), pg_is_in_recovery() FROM pg_control_system()";
-/// Settings that are wrong for this, and why.
+/// Unsuitable settings: the name, the bad value, and the reason.
 const SETTINGS: [(&str, &str, &str); 3] = [
     (
         "max_prepared_transactions",
@@ -379,17 +383,19 @@ const SETTINGS: [(&str, &str, &str); 3] = [
     ("fsync", "off", "a crash of the machine loses transactions that have committed"),
     ("full_page_writes", "off", "a crash of the machine can destroy the database"),
 ];
-/// A client that waits for a row that a prepared transaction has changed waits for its ID.
+/// A client that is blocked on a row changed by a prepared transaction waits for that transaction's
+/// ID.
 const WAITING: &str = "SELECT p.gid, left(a.query, 200) FROM pg_locks l \
     JOIN pg_prepared_xacts p ON l.locktype = 'transactionid' AND l.transactionid = p.transaction \
     JOIN pg_stat_activity a ON a.pid = l.pid WHERE NOT l.granted";
 const PREPARED: &str = "SELECT gid, (extract(epoch FROM now() - prepared) * 1000)::bigint \
     FROM pg_prepared_xacts WHERE database = current_database()";
-/// The 64-bit ID of a prepared transaction. The view has its low 32 bits, and it is less than 2^31
-/// away from the newest ID.
+/// The 64-bit ID of a prepared transaction. The view has only its low 32 bits, but the ID is less
+/// than 2^31 away from the newest ID.
 const RECEIPT: &str = "SELECT n + ((transaction::text::bigint - n + 2147483648) & 4294967295) \
     - 2147483648 FROM pg_prepared_xacts, txid_snapshot_xmax(txid_current_snapshot()) n \
     WHERE database = current_database()";
-/// So often, and with such pauses, it asks for a transaction whose connection was lost.
+/// The number of status queries for a transaction whose connection was lost, [`STATUS_PAUSE`]
+/// apart.
 const STATUS_TRIES: u32 = 20;
 const STATUS_PAUSE: Duration = Duration::from_millis(50);

@@ -1,18 +1,18 @@
-//! What the ensemble keeps of a transaction: a short text, so that people can read it there.
+//! The record of a transaction in the ensemble. It is a short text, so that operators can read it.
 //!
 //! ```text
 //! commit
 //! 0 bank 7722769560850334112.16389 745
 //! 1 shop vIfmJEDFYDe9po8I0fmksOgqQ5Q=
 //! ```
-//! The first line is the outcome. Each other one is a branch that has written: its number, the name
-//! and the identity of its database, and the receipt if there is one.
+//! The first line is the outcome. Each further line is a branch that has written: its number, the
+//! name and the identity of its database, and the receipt if there is one.
 
 use atomic_commit::manager::Branch;
 use atomic_commit::{Outcome, sweep};
 use std::fmt;
 
-/// A database: its name, and which one it is.
+/// A database, identified by its name and the identity of its server.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct Place {
     pub(crate) name: String,
@@ -34,7 +34,8 @@ pub(crate) struct Part {
 }
 
 impl Record {
-    /// Reads what [`fmt::Display`] writes. What later versions add to a line is skipped.
+    /// Parses the output of [`fmt::Display`]. Fields that later versions append to a line are
+    /// skipped.
     pub(crate) fn parse(text: &[u8]) -> Option<Record> {
         let mut lines = std::str::from_utf8(text).ok()?.lines();
         let outcome = match lines.next()?.split(' ').next()? {
@@ -53,14 +54,14 @@ impl Record {
         Some(Record { outcome, branches: branches.collect::<Option<_>>()? })
     }
 
-    /// What a sweep needs of it.
+    /// The part of the record that a sweep needs.
     pub(crate) fn for_sweep(&self) -> sweep::Record<Place> {
         let branches = self.branches.iter().map(|part| (part.branch, part.place.clone()));
         sweep::Record { outcome: self.outcome, branches: branches.collect() }
     }
 }
 
-/// The same record as this version writes it; `None` for what is no record.
+/// Parses a record and formats it as this version writes it; `None` if `data` is not a record.
 #[must_use]
 pub fn record_text(data: &[u8]) -> Option<String> {
     Record::parse(data).map(|record| record.to_string())

@@ -1,4 +1,5 @@
-//! Finishes what processes have left behind: see `atomic_commit::sweep` for the order of the steps.
+//! Sweeps, which finish the transactions that processes have left behind. See
+//! `atomic_commit::sweep` for the order of the steps.
 
 use crate::coordinator::{Coordinator, Shared};
 use crate::ledger::Records;
@@ -17,31 +18,34 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::task::JoinSet;
 
-/// What a sweep remembers for the next one.
+/// The state that one sweep passes to the next.
 #[derive(Debug, Default)]
 pub(crate) struct Sweep {
-    /// Branches whose outcome nobody knows. The ensemble may just have been slower than the database.
+    /// Branches with an unknown outcome. The ensemble may merely have been slower than the
+    /// database.
     strangers: BTreeSet<String>,
-    /// What was left when the last one could do nothing about it.
+    /// The leftovers that the last full sweep saw.
     seen: Option<Sight>,
-    /// So many sweeps look no further if they see the same, and after these twice as many.
+    /// The backoff: how many more sweeps stop early if nothing has changed, and the length of this
+    /// pause, which doubles each time.
     rests: (u32, u32),
 }
 
-/// What a sweep sees at first: processes that have left records, branches, and servers that answer.
+/// The first observation of a sweep: dead epochs that left records, abandoned branches, and the
+/// databases that responded.
 type Sight = (Vec<u64>, BTreeSet<(Place, Id, Branch)>, BTreeSet<Place>);
 
-/// What a process knows of the others after a sweep.
+/// The state of the other processes, as seen by a sweep.
 pub(crate) struct Others {
-    /// Tells when one comes or goes.
+    /// Fires when a process starts or ends.
     watch: Watch,
-    /// How many there are.
+    /// The number of live processes.
     count: u32,
-    /// This one is older than all others.
+    /// Whether this process is the oldest.
     is_first: bool,
 }
 
-/// What a sweep has done.
+/// The result of a sweep.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Swept {
     /// Branches that were committed.
@@ -50,17 +54,18 @@ pub struct Swept {
     pub rolled_back: usize,
     /// Records of transactions that have finished everywhere, and were deleted.
     pub forgotten: usize,
-    /// Databases that did not answer, or branches that could not be finished, and why.
+    /// Databases that did not respond and branches that could not be finished, with the reasons.
     pub failures: Vec<String>,
-    /// Branches whose outcome nobody knows: a person has to resolve them.
+    /// Branches with an unknown outcome, which an operator must resolve.
     pub unknown: Vec<String>,
 }
 
 impl Coordinator {
-    /// Finishes what processes have left behind that are gone. Others may do the same at once.
+    /// Finishes the transactions that dead processes have left behind. Other processes may sweep
+    /// concurrently.
     ///
     /// # Errors
-    /// If the ensemble cannot be used. What a database refuses is in the answer.
+    /// If the ensemble cannot be used. Database failures are reported in the result.
     pub async fn sweep(&self) -> Result<Swept, Error> {
         self.shared.sweep(true).await.map(|(swept, _)| swept)
     }
@@ -69,7 +74,7 @@ impl Coordinator {
 /// Branches with their exact names, and how long they have been prepared.
 pub(crate) type Branches = BTreeMap<(Id, Branch), (BranchName, Option<Duration>)>;
 
-/// The prepared branches of one database, by what they belong to.
+/// The prepared branches of one database, by transaction and branch index.
 struct Left {
     place: Place,
     database: Arc<dyn Database>,
@@ -77,8 +82,8 @@ struct Left {
 }
 
 impl Shared {
-    /// Finishes what is left. A sweep that is not `thorough` leaves alone for a while what the last ones
-    /// could not finish, as long as a database is away for example.
+    /// Runs one sweep. Unless it is `thorough`, it backs off from leftovers that the previous
+    /// sweeps could not finish, for example while a database is down.
     async fn sweep(&self, thorough: bool) -> Result<(Swept, Others), Error> {
         let mut last = self.sweep.lock().await;
         let seat = self.ledger.seat().await;
@@ -102,7 +107,7 @@ impl Shared {
         });
         let places = found.iter().map(|one| one.place.clone()).collect();
         let sight: Sight = (gone.clone(), keys.filter(|(_, id, _)| is_left(*id)).collect(), places);
-        // Mostly, this is all.
+        // The common case: there are no leftovers.
         if sight.0.is_empty() && sight.1.is_empty() {
             *last = Sweep::default();
             return Ok((swept, others));
@@ -130,7 +135,8 @@ impl Shared {
         Ok((swept, others))
     }
 
-    /// A branch without a record is rolled back, unless its transaction has committed and is forgotten.
+    /// Corrects the plan by the retained outcomes. A branch without a record is rolled back, unless
+    /// its transaction has committed and the record was already deleted.
     async fn heed_marks(
         &self,
         client: &Client,
@@ -152,7 +158,7 @@ impl Shared {
     }
 
     /// Asks the databases whether the branches of these records have really committed, and reports
-    /// those that have not. Returns the records that may go.
+    /// those that have not. Returns the records that may be deleted.
     async fn verify(
         &self,
         ids: Vec<Id>,
@@ -188,7 +194,7 @@ impl Shared {
         Ok(())
     }
 
-    /// Asks all databases for what is prepared in this domain.
+    /// Lists the prepared branches of this domain in all databases.
     async fn list(&self, domain: Domain, swept: &mut Swept) -> Vec<Left> {
         let mut tasks = JoinSet::new();
         for database in self.databases() {
@@ -207,7 +213,7 @@ impl Shared {
         found
     }
 
-    /// Does the steps at the databases, and returns the records that may go.
+    /// Performs the steps on the databases, and returns the records that may be deleted.
     async fn finish(
         &self,
         steps: Vec<Step<Place>>,
@@ -261,7 +267,7 @@ impl Shared {
                 let is_commit = outcome == Outcome::Commit;
                 *(if is_commit { &mut swept.committed } else { &mut swept.rolled_back }) += 1;
             }
-            Ok(Found::Nothing) => {} // somebody else was faster
+            Ok(Found::Nothing) => {} // another process was faster
             Err(failure) => {
                 swept.failures.push(format!("{}: {name}: {failure}", database.name()));
             }
@@ -291,8 +297,8 @@ pub(crate) async fn list_all(
     Ok((Place { name: database.name().to_owned(), identity }, names.collect()))
 }
 
-/// Sweeps at these intervals. The oldest process also does as soon as another one is lost; if all did,
-/// each loss would have all of them ask all databases at once.
+/// Sweeps at this interval. The oldest process also sweeps as soon as another process fails. If all
+/// did so, each failure would make all of them query all databases at once.
 pub(crate) async fn keep_sweeping(shared: Weak<Shared>, every: Duration) {
     let mut expiry = Expiry::default();
     while let Some(this) = shared.upgrade() {
@@ -317,7 +323,7 @@ pub(crate) async fn keep_sweeping(shared: Weak<Shared>, every: Duration) {
                 continue;
             }
         };
-        // Many processes share the work.
+        // With many processes, each sweeps less often.
         let pause = every * (others.count / SHARED_BY).clamp(1, SHARES_MAX);
         if others.is_first {
             let _ = tokio::time::timeout(pause, others.watch.next()).await;
@@ -327,10 +333,12 @@ pub(crate) async fn keep_sweeping(shared: Weak<Shared>, every: Duration) {
     }
 }
 
-/// So many sweeps in a row look no further if nothing changes: five minutes, mostly.
+/// The maximum number of consecutive sweeps that stop early if nothing changes: five minutes at the
+/// default interval.
 const RESTS_MAX: u32 = 31;
-/// If more processes than these sweep, each does it less often; but at least once a minute, mostly.
+/// The sweep interval is multiplied by the number of processes divided by this, up to
+/// [`SHARES_MAX`]: one minute at the default interval.
 const SHARED_BY: u32 = 10;
 const SHARES_MAX: u32 = 6;
-/// Branches that are being finished at the same time.
+/// The maximum number of branches that are finished concurrently.
 const AT_ONCE: usize = 16;

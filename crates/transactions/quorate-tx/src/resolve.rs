@@ -1,4 +1,4 @@
-//! What an operator can do about a transaction that no process will finish.
+//! Manual resolution of transactions that no process will finish.
 
 use crate::coordinator::Coordinator;
 use crate::recover::list_one;
@@ -7,19 +7,20 @@ use atomic_commit::Outcome;
 use atomic_commit::sweep::Id;
 
 impl Coordinator {
-    /// Ends a transaction by hand, unless it is decided already, and finishes its branches. Returns the
-    /// outcome that it has.
+    /// Resolves a transaction manually, unless it is already decided, and finishes its branches.
+    /// Returns the actual outcome.
     ///
     /// # Errors
-    /// If the ensemble or a database cannot be used; if the wish is to commit what its process may
-    /// not have prepared yet.
+    /// If the ensemble or a database cannot be used, or if `wish` is a commit and the transaction's
+    /// process is alive, so that it may not have prepared all branches yet.
     pub async fn resolve(&self, id: Id, wish: Outcome) -> Result<Outcome, Error> {
         let ledger = &self.shared.ledger;
         let seat = ledger.seat().await;
         let status = self.status(id).await?;
         let lives = self.process(id).await?.is_some();
         if let Some(outcome) = status.outcome() {
-            // A branch that is left of a finished commit may be a duplicate, so it takes the wish.
+            // A branch that remains after a completed commit may be a duplicate, so it is committed
+            // only if the operator asks for that.
             let is_finished = status == Status::Committed;
             if is_finished && wish == outcome || !is_finished && !lives {
                 self.finish_branches(seat.domain, id, outcome).await?;
@@ -31,7 +32,8 @@ impl Coordinator {
         }
         let outcome = ledger.resolve(id, wish).await?;
         if lives {
-            // Its process finds the record and does the rest, unless it has committed meanwhile.
+            // The live process finds the record and rolls back, unless it has committed in the
+            // meantime.
             return Ok(self.status(id).await?.outcome().unwrap_or(outcome));
         }
         self.finish_branches(seat.domain, id, outcome).await?;
@@ -39,12 +41,13 @@ impl Coordinator {
         Ok(outcome)
     }
 
-    /// Commits or rolls back all prepared branches of a transaction, without asking the ensemble. This
-    /// is for those that [`Coordinator::survey`] shows with [`Owner::Unknown`](crate::Owner::Unknown);
-    /// it can split any other transaction. Returns how many there were.
+    /// Commits or rolls back all prepared branches of a transaction, without consulting the
+    /// ensemble. Use it only for transactions that [`Coordinator::survey`] shows with
+    /// [`Owner::Unknown`](crate::Owner::Unknown); it can break the atomicity of any other
+    /// transaction. Returns the number of branches.
     ///
     /// # Errors
-    /// If a database cannot be used. No branch is finished unless all databases have answered.
+    /// If a database cannot be used. No branch is finished unless all databases have responded.
     pub async fn finish_branches(
         &self,
         domain: Domain,
@@ -74,11 +77,11 @@ impl Coordinator {
         self.shared.ledger.forget_report(transaction).await
     }
 
-    /// Deletes the record of a commit whose database server is gone for good, after it has finished
-    /// the branches in the databases of this coordinator. Returns whether there was a record.
+    /// Deletes the record of a commit whose database server is permanently lost, after finishing
+    /// the branches in the databases of this coordinator. Returns whether a record existed.
     ///
     /// # Errors
-    /// If its process lives, or a database cannot be used.
+    /// If the transaction's process is alive, or a database cannot be used.
     pub async fn forget_record(&self, transaction: &str) -> Result<bool, Error> {
         let (ledger, Some(id)) = (&self.shared.ledger, parse_id(transaction)) else {
             return Ok(false);

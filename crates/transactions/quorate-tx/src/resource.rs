@@ -1,4 +1,5 @@
-//! What takes part in transactions: databases, or anything else that can prepare, commit and roll back.
+//! The interface of transaction participants: databases, or anything else that can prepare, commit
+//! and roll back.
 
 use crate::BranchName;
 use atomic_commit::Outcome;
@@ -6,38 +7,38 @@ use std::future::{Future, ready};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-/// Something that takes part in transactions, such as a database. A clone is the same one.
+/// A participant in transactions, such as a database. Clones refer to the same resource.
 ///
-/// Its name must mean the same in all processes, and for ever: other processes finish by it what this
-/// one leaves behind.
+/// Its name must refer to the same resource in all processes, permanently: other processes use the
+/// name to finish the branches that this process leaves behind.
 pub trait Resource: Clone + Send + Sync + 'static {
-    /// What the client works with, such as a connection. When it is dropped before its branch is
-    /// prepared, the branch must be rolled back.
+    /// The handle that the client works with, such as a connection. If it is dropped before its
+    /// branch is prepared, the branch must be rolled back.
     type Work: Send + 'static;
 
-    /// Whether [`Resource::commit_alone`] can commit a branch that has written, in one step that cannot
-    /// end in the middle.
+    /// Whether [`Resource::commit_alone`] can atomically commit a branch that has written.
     const COMMITS_ALONE: bool = true;
 
-    /// Whether clients work on its branches with connections of their own.
+    /// Whether clients work on its branches over their own connections.
     const IS_LENT: bool = false;
 
-    /// Its name: letters, digits and `-_.`
+    /// The name of the resource: letters, digits and `-_.`
     fn name(&self) -> &str;
 
-    /// Which database it is, whatever it is called: letters, digits and signs without spaces. If two
-    /// processes give one name to two databases, neither takes the other's branches for finished.
+    /// The identity of the database, independent of its name: letters, digits and punctuation,
+    /// without spaces. It ensures that if two processes use one name for two databases, neither
+    /// treats the other's branches as finished.
     fn identity(&self) -> impl Future<Output = Result<String, Failure>> + Send;
 
-    /// Begins a branch, which the database may give up after this time.
+    /// Begins a branch, which the database may abort after `time`.
     fn begin(
         &self,
         branch: &BranchName,
         time: Duration,
     ) -> impl Future<Output = Result<Self::Work, Failure>> + Send;
 
-    /// Whether the branch has written anything. No further work comes. One that has not will only be
-    /// committed alone.
+    /// Whether the branch has written anything. Called after the work has ended. A branch that has
+    /// not written is not prepared, and is committed with [`Resource::commit_alone`].
     fn has_written(
         &self,
         _work: &mut Self::Work,
@@ -46,23 +47,23 @@ pub trait Resource: Clone + Send + Sync + 'static {
         ready(Ok(true))
     }
 
-    /// Makes the branch durable, so that it can go both ways, and from any process. Returns what
-    /// [`Resource::outcome`] needs, or an empty text: letters and digits.
+    /// Makes the branch durable, so that any process can commit it or roll it back. Returns the
+    /// receipt for [`Resource::outcome`], which consists of letters and digits and may be empty.
     fn prepare(
         &self,
         work: &mut Self::Work,
         branch: &BranchName,
     ) -> impl Future<Output = Result<String, Failure>> + Send;
 
-    /// Commits a branch that is not prepared.
+    /// Commits a branch in one phase, without preparing it.
     fn commit_alone(
         &self,
         work: &mut Self::Work,
         branch: &BranchName,
     ) -> impl Future<Output = Result<(), Failure>> + Send;
 
-    /// Commits a prepared branch, or rolls back any. `work` is missing if it was lost, or belongs to
-    /// another process.
+    /// Commits a prepared branch, or rolls back a branch in any state. `work` is `None` if it was
+    /// lost, or belongs to another process.
     fn finish(
         &self,
         work: Option<&mut Self::Work>,
@@ -70,7 +71,7 @@ pub trait Resource: Clone + Send + Sync + 'static {
         outcome: Outcome,
     ) -> impl Future<Output = Result<Found, Failure>> + Send;
 
-    /// All branches that are prepared, by whatever software: see [`BranchName::parse`].
+    /// All prepared branches, including those of other software: see [`BranchName::parse`].
     fn prepared(&self) -> impl Future<Output = Result<Vec<Prepared>, Failure>> + Send;
 
     /// The identity and the prepared branches of one server. A record is deleted when its branches are
@@ -95,7 +96,7 @@ pub trait Resource: Clone + Send + Sync + 'static {
         ready(Ok(()))
     }
 
-    /// What has become of a branch that is not there any more, if anybody knows.
+    /// The outcome of a branch that no longer exists, if the database knows it.
     fn outcome(
         &self,
         _receipt: &str,
@@ -103,13 +104,13 @@ pub trait Resource: Clone + Send + Sync + 'static {
         ready(Ok(None))
     }
 
-    /// What a person should know.
+    /// Warnings and diagnostics for the operator.
     fn advice(&self) -> impl Future<Output = Result<Advice, Failure>> + Send {
         ready(Ok(Advice::default()))
     }
 }
 
-/// What one server has prepared.
+/// The prepared branches of one server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Listing {
     /// As from [`Resource::identity`].
@@ -132,40 +133,40 @@ impl LastSeen {
     }
 }
 
-/// What a person should know of a database.
+/// Warnings and diagnostics about a database, for the operator.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Advice {
-    /// Settings that lose data, or keep transactions from being prepared.
+    /// Settings that can lose data, or that prevent transactions from being prepared.
     pub warnings: Vec<String>,
-    /// Prepared transactions that others wait for, each with the statement that waits.
+    /// Prepared transactions that block others, each with the blocked statement.
     pub waiting: Vec<(String, String)>,
 }
 
-/// What [`Resource::finish`] has found.
+/// The result of [`Resource::finish`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Found {
-    /// The branch, which is finished now.
+    /// The branch existed, and is now finished.
     Branch,
-    /// Nothing: it was finished before, by whomever.
+    /// The branch did not exist, because it was already finished.
     Nothing,
 }
 
 /// A prepared branch, as a database lists it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Prepared {
-    /// Its name.
+    /// The name of the branch.
     pub name: String,
     /// How long it has been prepared, if the database knows.
     pub age: Option<Duration>,
 }
 
-/// Why something did not work at a database. The texts are for people, and have no passwords.
+/// Why a database operation failed. The texts are human-readable, and contain no passwords.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Failure {
-    /// The database has refused it.
+    /// The database rejected the operation.
     #[error("{0}")]
     Refused(String),
-    /// It may have done it, or not: nobody has heard.
+    /// It is unknown whether the database executed the operation.
     #[error("{0}")]
     Unclear(String),
 }

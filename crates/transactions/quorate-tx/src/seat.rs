@@ -1,4 +1,5 @@
-//! This process's registration in the ensemble: an ephemeral node that lets it record commits.
+//! The seat: this process's registration in the ensemble, an ephemeral znode that lets it record
+//! commits.
 
 use crate::ledger::{Ledger, epoch_of, make, unfit};
 use crate::marks::Header;
@@ -9,39 +10,40 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::watch;
 
-/// The right to record commits, as long as a session lives.
+/// A registration in the ensemble, which grants the right to record commits while its session is
+/// alive.
 #[derive(Debug)]
 pub(crate) struct Seat {
     pub(crate) client: Client,
     pub(crate) epoch: u64,
     pub(crate) domain: Domain,
-    /// The path of the ephemeral node.
+    /// The path of the ephemeral znode.
     pub(crate) live: String,
-    /// The number of its first transaction. It is random, because epochs begin again when the root is
-    /// deleted or restored, and services recognize a transaction by its ID alone.
+    /// The number of the seat's first transaction. It is random, because epochs start over when the
+    /// root is deleted or restored, and services recognize a transaction by its ID alone.
     pub(crate) first: u64,
-    /// The number of its next transaction.
+    /// The number of the seat's next transaction.
     pub(crate) next: AtomicU64,
     has_left: AtomicBool,
 }
 
-/// The present seat, or why there is none.
+/// The current seat, or the reason why there is none.
 pub(crate) type Taken = Result<Arc<Seat>, Option<Error>>;
 
 impl Seat {
-    /// Lets others finish at once what is left.
+    /// Deregisters, so that other processes can finish the remaining transactions immediately.
     pub(crate) async fn leave(&self) {
         self.has_left.store(true, Ordering::Relaxed);
         let _ = self.client.with_timeout(LEAVE_MAX).delete(&self.live, None).await;
     }
 
-    /// Whether it can still record commits, as far as the ensemble answers.
+    /// Whether the ensemble confirms that this seat can still record commits.
     pub(crate) async fn is_live(&self) -> bool {
         let _ = self.client.sync(&self.live).await;
         matches!(self.client.exists(&self.live).await, Ok(Some(_)))
     }
 
-    /// Waits until the session is over, or an operator has deleted the node.
+    /// Waits until the session ends, or an operator deletes the znode.
     async fn lost(&self) {
         loop {
             match self.client.exists_watched(&self.live).await {
@@ -86,7 +88,7 @@ impl Seat {
     }
 }
 
-/// Takes a seat, and another one whenever the last one is lost.
+/// Registers in the ensemble, and registers again whenever the seat is lost.
 pub(crate) async fn keep(
     ledger: Weak<Ledger>,
     builder: Builder,
@@ -108,7 +110,7 @@ pub(crate) async fn keep(
                 tracing::warn!(epoch = seat.epoch, "the registration in the ensemble is lost");
                 let _ = seats.send_replace(Err(None));
                 if !seat.client.status().state.is_final() {
-                    // A recursive delete may still be running, and would fail at a new node.
+                    // A recursive delete may still be running, and a new znode would make it fail.
                     tokio::time::sleep(AFTER_DELETE).await;
                 }
             }
@@ -122,10 +124,10 @@ pub(crate) async fn keep(
     }
 }
 
-/// The first and the longest pause before the next try to reach the ensemble.
+/// The initial and the maximum delay before the next attempt to reach the ensemble.
 const PAUSE: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(5));
 const AFTER_DELETE: Duration = Duration::from_secs(2);
 const LEAVE_MAX: Duration = Duration::from_secs(2);
 const FIRST_MAX: u64 = 1_000_000_000_000_000;
-/// The first number ends in 001, so that people see where the count is.
+/// The first number ends in 001, so that operators can read the count from an id.
 const ROUND: u64 = 1_000;

@@ -1,4 +1,4 @@
-//! One branch of a transaction that this process has under way, whatever its database is.
+//! One branch of a transaction in progress in this process, independent of the kind of database.
 
 use crate::record::{Part, Place};
 use crate::{Advice, BranchName, Failure, Found, Listing, Resource};
@@ -11,32 +11,32 @@ use std::time::Duration;
 
 pub(crate) type Boxed<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
-/// A branch without the type of its work.
+/// A branch with its resource type erased.
 pub(crate) trait Slot: Send {
-    /// Does what the manager orders.
+    /// Performs an order of the manager.
     fn perform(&mut self, order: Order) -> Boxed<'_, Fact>;
-    /// What the client works with.
+    /// The handle that the client works with.
     fn work(&mut self) -> &mut dyn Any;
-    /// What the record says of it.
+    /// The branch's entry in the record.
     fn part(&self) -> Part;
-    /// Whether it can go both ways.
+    /// Whether the branch is prepared.
     fn is_prepared(&self) -> bool;
-    /// Whether it can commit in one step.
+    /// Whether the branch can commit in one phase.
     fn commits_alone(&self) -> bool;
-    /// What has gone wrong last.
+    /// Takes the first failure of the branch.
     fn trouble(&mut self) -> Option<Failure>;
-    /// Whether a client works on it with its own connection.
+    /// Whether a client works on the branch over its own connection.
     fn is_lent(&self) -> bool;
-    /// What an operator has to know about it.
+    /// Takes the report for the operator, if there is one.
     fn report(&mut self) -> Option<Report>;
 }
 
-/// A prepared branch has disappeared.
+/// A report that a prepared branch has disappeared.
 pub(crate) struct Report {
-    /// The outcome that it should have.
+    /// The outcome that the branch should have.
     pub(crate) outcome: Outcome,
     pub(crate) text: String,
-    /// Whether a sweep of another process would explain it.
+    /// Whether a sweep by another process would explain the disappearance.
     pub(crate) may_be_swept: bool,
 }
 
@@ -45,13 +45,13 @@ pub(crate) struct Held<R: Resource> {
     resource: R,
     name: BranchName,
     identity: String,
-    /// `None` if it was lost.
+    /// `None` once the connection is lost or released.
     work: Option<R::Work>,
     receipt: String,
     is_prepared: bool,
     trouble: Option<Failure>,
     report: Option<Report>,
-    /// An order to finish it was given, and nobody has heard what came of it.
+    /// Whether an order to finish the branch was sent, and its result is unknown.
     may_be_finished: bool,
 }
 
@@ -114,7 +114,8 @@ impl<R: Resource> Held<R> {
         }
     }
 
-    /// The branch is gone. Somebody may have finished it by hand, against the outcome.
+    /// Checks a prepared branch that no longer exists. An operator may have finished it manually,
+    /// contrary to the outcome.
     async fn check(&mut self, outcome: Outcome) -> Result<(), Failure> {
         let truth = self.resource.outcome(&self.receipt).await;
         let is_commit = outcome == Outcome::Commit;
@@ -133,7 +134,7 @@ impl<R: Resource> Held<R> {
     }
 }
 
-/// How the database's answer about a missing branch contradicts the outcome, if it does.
+/// How the database's status of a missing branch contradicts the outcome, if it does.
 pub(crate) fn contradiction(
     truth: &Result<Option<Outcome>, Failure>,
     outcome: Outcome,
@@ -161,18 +162,18 @@ impl<R: Resource> Slot for Held<R> {
             match done {
                 Ok(fact) => {
                     if matches!(fact, Fact::Finished(_)) {
-                        self.work = None; // others may have the connection
+                        self.work = None; // returns the connection to the pool
                     }
                     fact
                 }
                 Err(failure) => {
                     let is_unclear = matches!(failure, Failure::Unclear(_)) || finishes;
                     if is_unclear {
-                        // Nobody knows what the connection is at.
+                        // The state of the connection is unknown.
                         self.work = None;
                         self.may_be_finished |= finishes;
                     }
-                    // The first one says why the transaction has not committed.
+                    // The first failure explains why the transaction has not committed.
                     self.trouble.get_or_insert(failure);
                     if is_unclear { Fact::Unclear(branch) } else { Fact::Refused(branch) }
                 }
@@ -211,7 +212,7 @@ impl<R: Resource> Slot for Held<R> {
     }
 }
 
-/// A resource without its type, for what others have left there.
+/// A resource with its type erased, for recovering the branches of other processes.
 pub(crate) trait Database: Send + Sync {
     fn name(&self) -> &str;
     fn listing(&self) -> Boxed<'_, Result<Listing, Failure>>;
@@ -250,7 +251,8 @@ impl<R: Resource> Database for R {
     }
 }
 
-/// A database that is cut off must not hold up those that wait for the outcome.
+/// Applies a timeout, so that an unreachable database cannot block callers that wait for the
+/// outcome.
 async fn within<T>(
     time: Duration,
     work: impl Future<Output = Result<T, Failure>>,
@@ -259,5 +261,5 @@ async fn within<T>(
     tokio::time::timeout(time, work).await.unwrap_or_else(silent)
 }
 
-/// So long a database may take for one step of the protocol.
+/// The timeout for one protocol step on a database.
 const ANSWER_MAX: Duration = Duration::from_secs(10);

@@ -1,4 +1,4 @@
-//! What is in doubt, for people.
+//! A survey of in-doubt transactions, for operators.
 
 use crate::coordinator::Coordinator;
 use crate::ledger::Records;
@@ -12,66 +12,66 @@ use atomic_commit::Outcome;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// What the databases and the ensemble know at a moment.
+/// The current state of transactions in the databases and the ensemble.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Survey {
-    /// The branches that are prepared: they keep their locks.
+    /// The prepared branches, which hold their locks.
     pub branches: Vec<InDoubt>,
-    /// Transactions that have a record, by their names.
+    /// The transactions that have a record, by id.
     pub records: BTreeMap<String, Outcome>,
-    /// What a person has to know of a transaction.
+    /// The reports for the operator, by transaction id.
     pub reports: BTreeMap<String, String>,
-    /// Who waits for whom.
+    /// The statements that are blocked by prepared transactions.
     pub waiting: Vec<Waiting>,
-    /// Settings of databases that can lose data.
+    /// Database settings that can lose data.
     pub warnings: Vec<String>,
-    /// What could not be checked, and why: databases that did not answer, and commits in databases
-    /// that were not seen.
+    /// The checks that failed, with reasons: databases that did not respond, and commits in
+    /// databases that were not seen.
     pub failures: Vec<String>,
 }
 
 /// A prepared branch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InDoubt {
-    /// Its transaction; `DOMAIN/ID` if it belongs to another root, or is from before a reset.
+    /// The transaction id; `DOMAIN/ID` if it belongs to another root, or dates from before a reset.
     pub transaction: String,
     /// The name of its database.
     pub database: String,
-    /// How long it has been prepared, if the database knows.
+    /// How long the branch has been prepared, if the database knows.
     pub age: Option<Duration>,
-    /// What has been decided.
+    /// The outcome, if it is decided.
     pub outcome: Option<Outcome>,
-    /// Who has it under way.
+    /// The process that is responsible for the branch.
     pub owner: Owner,
 }
 
 /// The process that began a transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Owner {
-    /// This one, which finishes it.
+    /// The process with this label is alive, and will finish the transaction.
     Lives(String),
-    /// It is gone: the next sweep finishes the transaction.
+    /// The process has ended, so the next sweep finishes the transaction.
     Gone,
     /// No process will finish the branch: an operator has to resolve the transaction.
     Unknown,
 }
 
-/// A client of a database that waits for a lock.
+/// A database client that is waiting for a lock.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Waiting {
     /// The name of the database.
     pub database: String,
-    /// The transaction that has the lock.
+    /// The transaction that holds the lock.
     pub holder: String,
-    /// What the client wants to do.
+    /// The blocked statement.
     pub statement: String,
 }
 
 impl Coordinator {
-    /// Asks all databases and the ensemble what is in doubt.
+    /// Queries all databases and the ensemble for in-doubt transactions.
     ///
     /// # Errors
-    /// If the ensemble cannot be asked.
+    /// If the ensemble cannot be queried.
     pub async fn survey(&self) -> Result<Survey, Error> {
         let ledger = &self.shared.ledger;
         let seat = ledger.seat().await;
@@ -95,7 +95,7 @@ impl Coordinator {
         Ok(survey)
     }
 
-    /// Adds what one database has. Returns which server has answered.
+    /// Adds the branches of one database to the survey. Returns the server that responded.
     async fn survey_one(
         &self,
         seat: &Seat,
@@ -111,7 +111,7 @@ impl Coordinator {
                 return Ok(None);
             }
         };
-        // These are read after the list, so that they have each process that it shows.
+        // Read these after the list, so that they include every process that the list refers to.
         let (processes, next_epoch) = if branches.is_empty() {
             Default::default()
         } else {
@@ -133,7 +133,7 @@ impl Coordinator {
                 outcome = mark.map(Mark::outcome);
                 if mark == Some(Mark::CommittedLent) && self.status(id).await? == Status::Committed
                 {
-                    // Usually it has finished since the list was made.
+                    // Usually the branch has finished since the list was made.
                     let again = list_one(database, seat.domain).await;
                     if again.is_ok_and(|(_, left)| !left.contains_key(&(id, branch.branch))) {
                         continue;

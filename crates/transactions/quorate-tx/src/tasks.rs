@@ -1,5 +1,5 @@
-//! Futures that run within the task that waits for them. A task for each would wake another thread for
-//! each step of a transaction, which costs more than the step.
+//! Futures that run within the task that awaits them. Spawning a task for each would wake another
+//! thread for every step of a transaction, which costs more than the step itself.
 
 use std::future::{Future, poll_fn};
 use std::pin::Pin;
@@ -8,7 +8,7 @@ use tokio::runtime::Handle;
 
 type Boxed<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 
-/// A few futures that run at the same time: each wake-up polls all of them.
+/// A few futures that run concurrently. Each wake-up polls all of them.
 pub(crate) struct Tasks<T>(Vec<Boxed<T>>);
 
 impl<T> Tasks<T> {
@@ -24,7 +24,7 @@ impl<T> Tasks<T> {
         self.0.is_empty()
     }
 
-    /// The result of the next one that ends. Waits for ever if there is none.
+    /// The result of the next future that completes. Never returns if the set is empty.
     pub(crate) async fn next(&mut self) -> T {
         poll_fn(|context| {
             let polls = self.0.iter_mut().map(|task| task.as_mut().poll(context));
@@ -40,7 +40,7 @@ impl<T> Tasks<T> {
     }
 }
 
-/// Work that goes on in a task of its own if nobody waits for it any more.
+/// A future that continues in its own task if it is dropped before it completes.
 pub(crate) struct Continued(Option<Boxed<()>>);
 
 impl Continued {
@@ -64,7 +64,7 @@ impl Future for Continued {
 
 impl Drop for Continued {
     fn drop(&mut self) {
-        // Without a runtime the connections end, and the databases roll back by themselves.
+        // Without a runtime the connections close, and the databases roll back by themselves.
         if let (Some(work), Ok(runtime)) = (self.0.take(), Handle::try_current()) {
             runtime.spawn(work);
         }

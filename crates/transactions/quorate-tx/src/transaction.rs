@@ -1,4 +1,4 @@
-//! A transaction, while its client works.
+//! The client's handle on an open transaction.
 
 use crate::coordinator::UnderWay;
 use crate::drive::Drive;
@@ -16,7 +16,7 @@ use tokio::time::Instant;
 /// A transaction over any number of databases. If it is dropped, it is rolled back.
 #[must_use = "a transaction that is dropped is rolled back"]
 pub struct Transaction {
-    /// `None` only while it is taken apart.
+    /// `None` only once the transaction is ending.
     parts: Option<Parts>,
     until: Instant,
 }
@@ -29,13 +29,13 @@ struct Parts {
     is_shared: bool,
 }
 
-/// How far a commit is.
+/// The progress of a successful commit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Committed {
     /// All databases have committed.
     Everywhere,
-    /// It is decided, and some databases cannot be reached. They commit when they are back: this
-    /// process sees to it, or another one.
+    /// The commit is decided, but some databases are unreachable. This or another process commits
+    /// their branches when they are available again.
     BeingFinished,
 }
 
@@ -49,26 +49,26 @@ impl Transaction {
         self.parts.as_mut().expect("it has them until it ends")
     }
 
-    /// Its name, as `quorate tx list` shows it.
+    /// The transaction id, as `quorate tx list` shows it.
     #[must_use]
     pub fn id(&self) -> String {
         self.parts.as_ref().map(|parts| show_id(parts.under_way.id)).unwrap_or_default()
     }
 
-    /// The connection of this transaction to a database. The first call begins a branch there, and all
-    /// later ones go on with it.
+    /// The connection of this transaction to a database. The first call begins a branch there, and
+    /// later calls continue it.
     ///
     /// # Errors
-    /// If the database refuses it, or cannot be reached.
+    /// If the database rejects the branch, or is unreachable.
     pub async fn on<R: Resource>(&mut self, resource: &R) -> Result<&mut R::Work, Error> {
         self.branch(resource, "").await
     }
 
-    /// Like [`Transaction::on`], but each label has a branch and a connection of its own. Branches in
-    /// one database do not share locks: two that change the same row wait for each other.
+    /// Like [`Transaction::on`], but each label has its own branch and connection. Branches in one
+    /// database do not share locks: two that change the same row block each other.
     ///
     /// # Errors
-    /// If the database refuses it, or cannot be reached.
+    /// If the database rejects the branch, or is unreachable.
     pub async fn branch<R: Resource>(
         &mut self,
         resource: &R,
@@ -99,17 +99,18 @@ impl Transaction {
         work.ok_or_else(|| fail(another()))?.as_mut().ok_or_else(|| fail(lost()))
     }
 
-    /// Commits it in all databases, or in none.
+    /// Commits the transaction in all databases, or in none.
     ///
-    /// If the future is dropped, the transaction ends all the same, one way or the other.
+    /// If the future is dropped, the transaction still runs to a commit or an abort.
     ///
     /// # Errors
-    /// [`Error::Aborted`] if nothing has happened, and [`Error::Unknown`] if nobody can tell yet.
+    /// [`Error::Aborted`] if it was rolled back, and [`Error::Unknown`] if the outcome is not known
+    /// yet.
     pub async fn commit(mut self) -> Result<Committed, Error> {
         self.end(Fact::Commit).await
     }
 
-    /// Rolls it back, and waits until its locks are gone.
+    /// Rolls the transaction back, and waits until its locks are released.
     pub async fn roll_back(mut self) {
         let _ = self.end(Fact::GiveUp).await;
     }
@@ -118,7 +119,7 @@ impl Transaction {
         let (answer, mut told) = oneshot::channel();
         let id = self.id();
         let Some(drive) = self.take_apart(Some(answer)) else { return Err(Error::Unknown { id }) };
-        // The answer comes before the end if a database is away.
+        // If a database is unreachable, the result arrives before the work completes.
         let mut work = Continued::new(drive.run(wish));
         let told = tokio::select! {
             biased;

@@ -1,21 +1,21 @@
-//! Encrypted connections to databases, and whom they trust.
+//! TLS for database connections, and the trusted CAs.
 
 use rustls::{ClientConfig, RootCertStore};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tls::{Format, Options, Store};
 
-/// What the parameters of a connection say of encryption, and the rest of them.
+/// Connection parameters, split into the CA file and the rest.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Split {
-    /// What the library of the database understands.
+    /// The parameters that the database's client library understands.
     pub(crate) rest: String,
-    /// A file with the certificates of authorities: `sslrootcert=FILE`.
+    /// A file of CA certificates: `sslrootcert=FILE`.
     pub(crate) root: Option<PathBuf>,
 }
 
-/// Takes `sslrootcert` out of a URL, or out of words with spaces between them. libpq has it, and our
-/// libraries do not.
+/// Extracts `sslrootcert` from a URL or from space-separated parameters. libpq supports it, but the
+/// Rust client libraries do not.
 pub(crate) fn split(parameters: &str) -> Split {
     let is_url = parameters.contains("://");
     let separator = if is_url { '&' } else { ' ' };
@@ -28,7 +28,7 @@ pub(crate) fn split(parameters: &str) -> Split {
     for option in options.split(separator) {
         match option.split_once('=') {
             Some(("sslrootcert", file)) => root = Some(PathBuf::from(file)),
-            // Every certificate is checked, also with `require`.
+            // The certificate is always verified, even with `require`.
             Some(("sslmode", "verify-ca" | "verify-full")) => rest.push("sslmode=require"),
             _ => rest.push(option),
         }
@@ -42,10 +42,10 @@ pub(crate) fn split(parameters: &str) -> Split {
     Split { rest, root }
 }
 
-/// Trusts the authorities of this file, or those of the operating system.
+/// A TLS configuration that trusts the CAs in this file, or else those of the operating system.
 pub(crate) fn config(root: Option<&Path>) -> Result<ClientConfig, String> {
     if let Some(path) = root {
-        // The file may hold a database's own certificate, which must not issue others.
+        // The file may hold a database's own certificate, which must not be trusted as an issuer.
         let trust_store = Some(Store { format: Some(Format::Pem), ..Store::at(path) });
         let client = tls::Client::open(Options { trust_store, ..Options::default() });
         return Ok(ClientConfig::clone(&client.map_err(|error| error.to_string())?.config()));

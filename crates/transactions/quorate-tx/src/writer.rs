@@ -1,5 +1,6 @@
-//! Writes records and marks, and deletes finished records. What arrives while a request is in flight
-//! goes with the next one, so many clients cost the ensemble little more than one.
+//! Writes records and marks, and deletes finished records. Entries that arrive while a request is
+//! in flight are batched into the next request, so many clients cost the ensemble little more than
+//! one.
 
 use crate::ledger::{AT_ONCE, Ledger};
 use crate::marks::Mark;
@@ -12,15 +13,15 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use tokio::sync::{mpsc, oneshot};
 
-/// What waits to be written.
+/// A queued write.
 #[derive(Debug)]
 pub(crate) enum Entry {
     Commit(Arc<Seat>, Commit, oneshot::Sender<Fact>),
     /// The mark of an abort.
     Abort(Id),
-    /// The end of a record.
+    /// The deletion of a record.
     Forget(Id),
-    /// Is answered when the entries before it have been tried.
+    /// Completes when all earlier entries have been attempted.
     Flush(oneshot::Sender<()>),
 }
 
@@ -38,7 +39,7 @@ type Blocks = BTreeMap<String, Block>;
 #[derive(Clone, Debug)]
 struct Block {
     marks: Vec<u8>,
-    /// `None` if it does not exist.
+    /// `None` if the block does not exist yet.
     version: Option<i32>,
 }
 
@@ -80,7 +81,7 @@ impl Writer {
                 forget.retain(|_| fact != Fact::Recorded);
                 continue;
             }
-            // One of them made the request fail.
+            // One entry made the batch fail, so retry the commits one by one.
             for (commit, answer) in commits.into_iter().zip(answers) {
                 let fact = self.commit(&seat, &[commit], &[]).await;
                 let _ = answer.send(fact.unwrap_or(Fact::NotRecorded));
@@ -88,7 +89,8 @@ impl Writer {
         }
         if !aborts.is_empty() || !forget.is_empty() {
             let seat = self.ledger.seat().await;
-            // Without its mark an abort is still known to this process, and to all once that is gone.
+            // Without its mark an abort is still known to this process, and to all once this
+            // process has ended.
             if let Err(error) = self.abort(&seat.client, &aborts).await {
                 tracing::debug!(%error, "aborts are not marked");
             }
@@ -99,8 +101,8 @@ impl Writer {
         flushes.into_iter().for_each(|answer| _ = answer.send(()));
     }
 
-    /// Writes all of this in one request. Returns what holds for each commit, or `None` if they have
-    /// to be tried one by one.
+    /// Writes the commits and deletions in one request. Returns the result that applies to every
+    /// commit, or `None` if they must be retried one by one.
     async fn commit(&mut self, seat: &Seat, commits: &[Commit], forget: &[Id]) -> Option<Fact> {
         let ledger = Arc::clone(&self.ledger);
         let all = Transaction::new().check(&seat.live, None);

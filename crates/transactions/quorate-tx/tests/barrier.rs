@@ -6,7 +6,7 @@ use mysql_async::{Conn, TxOpts};
 use quorate_tx::barrier::Verdict::{Refuse, Run, Skip};
 use quorate_tx::barrier::{Barrier, MYSQL_TABLE, POSTGRES_TABLE, Verdict};
 
-/// Calls in their order: the step, the action, and what the service must do.
+/// Calls in order: the step, the action, and the expected verdict.
 const CALLS: [(&str, &str, Verdict); 11] = [
     ("a", "try", Run),
     ("a", "try", Skip),

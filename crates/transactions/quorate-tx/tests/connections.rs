@@ -97,7 +97,7 @@ async fn one_database_has_two_branches() {
     assert_eq!([house.balances(1), house.balances(2)], [(90, 110), (7, 7)]);
 }
 
-/// As when the server runs in a container, and names a socket that is another server's on this host.
+/// Simulates a server in a container, whose socket path belongs to another server on this host.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs databases"]
 async fn a_connection_by_tcp_does_not_move_to_a_socket() {
@@ -115,7 +115,8 @@ async fn a_connection_by_tcp_does_not_move_to_a_socket() {
     assert_eq!(conn.query_first("SELECT @@port").await.unwrap(), Some(port));
 }
 
-/// The previous release put a connection's number into the name, which a restart gives to another one.
+/// The previous release put a connection id into the name. After a restart that id may belong to
+/// another connection.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs databases"]
 async fn the_connection_in_an_old_name_is_not_killed() {

@@ -1,10 +1,11 @@
-//! Which answers of a database let a sweep delete the record of a commit.
+//! Which database responses allow a sweep to delete the record of a commit.
 
 use crate::house::{House, TIME, children, free_port, soon, transfer};
 use quorate_client::{Client, Mode};
 use quorate_tx::{Coordinator, Outcome, Owner, Postgres, Resource, parse_id};
 
-/// Leaves what a process leaves that dies after its decision: a record, and a branch in each database.
+/// Creates the state of a process that crashed after its decision: a record, and a prepared branch
+/// in each database.
 async fn decided(house: &House, coordinator: &Coordinator) -> String {
     let client = Client::connect(house.ensemble.address()).await.unwrap();
     let live =
@@ -43,7 +44,7 @@ async fn a_standby_is_no_evidence_until_it_is_promoted() {
     soon("the standby has it", async || standby.run(&has_it).unwrap() == "t").await;
     house.postgres.kill().unwrap();
     let (first, second) = (house.postgres.port(), standby.port());
-    // A name or a proxy can lead to the standby, too.
+    // A DNS name or a proxy can also lead to the standby.
     for hosts in [format!("127.0.0.1:{second}"), format!("127.0.0.1:{first},127.0.0.1:{second}")] {
         house.bank =
             Postgres::new("bank", &format!("postgres://postgres@{hosts}/postgres")).unwrap();

@@ -1,4 +1,4 @@
-//! A bank in PostgreSQL, a shop in MariaDB, and an ensemble.
+//! The test fixture: a bank in PostgreSQL, a shop in MariaDB, and an ensemble.
 
 use mysql_async::prelude::Queryable;
 use quorate_client::Client;
@@ -40,13 +40,13 @@ impl House {
         }
     }
 
-    /// A process that uses both databases. It looks for what others have left only when it is told to.
+    /// The setup of a process that uses both databases. It sweeps only when the test calls for it.
     pub(crate) fn setup(&self) -> Setup {
         let client = Client::builder(self.ensemble.address()).session_timeout(TIME);
         Coordinator::with(client).database(&self.bank).database(&self.shop).sweep_every(None)
     }
 
-    /// What both accounts have with this number.
+    /// The balances of the account with this id, at the bank and at the shop.
     pub(crate) fn balances(&self, id: u32) -> (i64, i64) {
         let sql = format!("SELECT balance FROM accounts WHERE id = {id}");
         let bank = self.postgres.run(&sql).unwrap();
@@ -54,7 +54,7 @@ impl House {
         (bank.parse().unwrap(), shop.parse().unwrap())
     }
 
-    /// The transactions that are prepared in both.
+    /// The total number of prepared transactions in both databases.
     pub(crate) fn prepared(&self) -> usize {
         let bank = self.postgres.run("SELECT gid FROM pg_prepared_xacts").unwrap();
         let shop = self.mariadb.run("XA RECOVER").unwrap();
@@ -76,7 +76,7 @@ pub(crate) async fn transfer(
     Ok(transfer)
 }
 
-/// Waits until this holds.
+/// Waits until `holds` returns true.
 pub(crate) async fn soon(what: &str, mut holds: impl AsyncFnMut() -> bool) {
     let begun = Instant::now();
     while !holds().await {

@@ -1,5 +1,5 @@
-//! What becomes of a transaction when its process, its session or a database is lost. A [`Witness`]
-//! stops it when both databases are prepared.
+//! The outcome of a transaction when its process, its session or a database fails. A [`Witness`]
+//! pauses the transaction once both databases are prepared.
 
 use crate::house::{House, TIME, children, soon, transfer};
 use crate::witness::Witness;
@@ -14,7 +14,8 @@ use tokio::sync::{Notify, oneshot};
 
 type Answer = oneshot::Receiver<Result<Committed, Error>>;
 
-/// A process whose transaction has both databases prepared, and goes on when the witness votes.
+/// Starts a process whose transaction is prepared in both databases, and continues when the witness
+/// votes.
 async fn stopped(house: &Arc<House>) -> (Runtime, Witness, Answer) {
     let runtime = Runtime::new().unwrap();
     let witness = Witness { may_vote: Some(Arc::new(Notify::new())), ..Witness::default() };
@@ -36,12 +37,12 @@ fn vote(witness: &Witness) {
     witness.may_vote.as_ref().unwrap().notify_one();
 }
 
-/// Another process, which comes later.
+/// Starts a second process.
 async fn another(house: &House) -> Coordinator {
     house.setup().start().await.unwrap()
 }
 
-/// Lets so much time pass that the sessions of the dead are over.
+/// Advances the ensemble's clock until the sessions of dead processes have expired.
 fn expire(house: &House) {
     house.ensemble.skip(2 * TIME).unwrap();
 }
@@ -53,14 +54,14 @@ async fn what_a_dead_process_has_prepared_is_rolled_back_when_its_session_is_ove
     let (runtime, ..) = stopped(&house).await;
     runtime.shutdown_background();
     let other = another(&house).await;
-    // It may just be slow.
+    // The process may just be slow.
     assert_eq!(other.sweep().await, Ok(Swept::default()));
     assert_eq!(house.prepared(), 2);
     expire(&house);
     let swept = Swept { rolled_back: 2, ..Swept::default() };
     assert_eq!(other.sweep().await, Ok(swept));
     assert_eq!((house.prepared(), house.balances(1)), (0, (100, 100)));
-    // Its folder is gone, and the next sweep has nothing to do.
+    // The epoch's znode is deleted, so the next sweep has nothing to do.
     assert_eq!(other.sweep().await, Ok(Swept::default()));
 }
 
@@ -88,7 +89,7 @@ async fn others_commit_what_was_decided() {
     assert_eq!(told.await.unwrap(), Ok(Committed::BeingFinished));
     runtime.shutdown_background();
     soon("the process is gone", async || Arc::get_mut(&mut house).is_some()).await;
-    // The order to commit waits at its socket, and must not arrive.
+    // The commit statement is waiting in the server's socket, and must not be executed.
     let mariadb = &mut Arc::get_mut(&mut house).unwrap().mariadb;
     mariadb.kill().unwrap();
     mariadb.start_again().unwrap();
@@ -97,7 +98,7 @@ async fn others_commit_what_was_decided() {
     let swept = Swept { committed: 1, ..Swept::default() };
     assert_eq!(other.sweep().await, Ok(swept));
     assert_eq!((house.prepared(), house.balances(1)), (0, (90, 110)));
-    // What the witness had in its memory is gone with it: it is no database for others.
+    // The witness's in-memory state is lost with its process, so other processes cannot query it.
     let kept = other.sweep().await.unwrap();
     assert_eq!(kept.forgotten, 0, "nobody knows whether the witness has committed: {kept:?}");
 }
@@ -110,7 +111,7 @@ async fn who_has_lost_its_session_commits_nothing() {
     let live = "/quorate/tx/live";
     let before = children(&house, live).await;
     soon("the session ends", async || {
-        // The server may not have noticed yet that the connection is gone.
+        // The server may not have detected the broken connection yet.
         house.ensemble.network().refuse(true);
         house.ensemble.network().cut();
         expire(&house);
@@ -169,8 +170,8 @@ async fn s60_a_database_that_dies_before_its_vote_has_voted_no() {
     assert_eq!((house.prepared(), house.balances(1)), (0, (100, 100)));
 }
 
-/// Stops a transaction when all is prepared, has a person finish a branch of it, and lets it go on to
-/// this outcome. Returns its name.
+/// Pauses a transaction once both databases are prepared, runs `meddle` to finish a branch
+/// manually, and lets the transaction continue to `outcome`. Returns its id.
 async fn meddled(
     house: &House,
     coordinator: &Coordinator,
@@ -180,7 +181,7 @@ async fn meddled(
     let witness = Witness { may_vote: Some(Arc::new(Notify::new())), ..Witness::default() };
     let mut transfer = transfer(house, coordinator, 10).await.unwrap();
     let id = transfer.id();
-    // It refuses what is negative.
+    // The witness refuses to prepare a negative amount.
     *transfer.on(&witness).await.unwrap() = if outcome == Outcome::Commit { 1 } else { -1 };
     let answer = tokio::spawn(transfer.commit());
     soon("both are prepared", async || house.prepared() == 2).await;
@@ -195,7 +196,7 @@ async fn meddled(
 async fn s62_what_a_person_finishes_in_postgresql_is_reported_unless_it_is_the_outcome() {
     let house = House::open();
     let coordinator = house.setup().start().await.unwrap();
-    // MariaDB does not tell what has become of a branch.
+    // MariaDB does not report the outcome of a finished branch.
     let at_shop = async || {
         let name = house.shop.prepared().await.unwrap().remove(0).name;
         let name = BranchName::parse(&name).unwrap();

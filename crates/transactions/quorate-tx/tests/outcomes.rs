@@ -1,4 +1,4 @@
-//! What any process can learn of a transaction afterwards.
+//! Queries for the status of a transaction after it has ended, from any process.
 
 use crate::house::{TIME, soon};
 use crate::witness::Witness;
@@ -49,7 +49,8 @@ async fn outcomes_outlive_their_process() {
     assert!(matches!(open.commit().await, Err(Error::Aborted(_))));
 }
 
-/// The ensemble has the record, and its answer never arrives. Another process commits and forgets.
+/// The ensemble stores the record, but its response never arrives. Another process commits the
+/// branch and deletes the record.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_unknown_outcome_becomes_known() {
     let ensemble = Server::start().unwrap();
@@ -86,7 +87,7 @@ async fn outcomes_expire_and_then_read_as_not_known() {
     };
     let coordinator = brief().start().await.unwrap();
     let oldest = ended(&coordinator, true).await;
-    // These fill the rest of its block.
+    // These transactions fill the rest of the block.
     for _ in 0..4_096 {
         drop(coordinator.begin(TIME).await.unwrap());
     }

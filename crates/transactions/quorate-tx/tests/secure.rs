@@ -1,4 +1,4 @@
-//! Encrypted connections to both databases.
+//! TLS connections to both databases.
 
 use crate::house::free_port;
 use mysql_async::prelude::Queryable;
@@ -58,7 +58,7 @@ async fn databases_prove_who_they_are() {
     assert!(cipher.is_some_and(|(_, cipher)| !cipher.is_empty()));
     assert_eq!(both.commit().await, Ok(Committed::Everywhere));
 
-    // The system does not know this authority.
+    // The operating system does not trust this CA.
     let stranger =
         Postgres::new("stranger", &url.replace(&format!("sslrootcert={root}"), "sslmode=require"));
     let mut refused = coordinator.begin(Duration::from_secs(20)).await.unwrap();

@@ -1,4 +1,4 @@
-//! What belongs to others stays as it is.
+//! Prepared transactions of other ensembles and other software are left untouched.
 
 use crate::house::House;
 use quorate_client::Client;
@@ -29,7 +29,8 @@ async fn s63_the_prepared_transactions_of_others_stay() {
     }
     assert_eq!(house.prepared(), 4);
 
-    // Of this ensemble, which does not know it: it was wiped, or has got an older state back.
+    // A branch of this ensemble that it does not know, as after a wipe or a restore to an older
+    // state.
     house.postgres.run("INSERT INTO accounts VALUES (3, 0)").unwrap();
     let sql = "BEGIN; UPDATE accounts SET balance = 1 WHERE id = 3; PREPARE TRANSACTION";
     house.postgres.run(&format!("{sql} 'quorate/{domain}/99-1/0'")).unwrap();

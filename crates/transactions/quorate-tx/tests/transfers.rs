@@ -1,4 +1,4 @@
-//! What transactions do while nobody dies.
+//! Transactions without crashes.
 
 use crate::house::{House, TIME, children, soon, transfer};
 use crate::witness::Witness;
@@ -15,7 +15,7 @@ async fn money_moves_or_stays() {
     assert_eq!(moved.commit().await, Ok(Committed::Everywhere));
     assert_eq!(house.balances(1), (90, 110));
 
-    // Dropped, rolled back, and too late.
+    // One transaction is dropped, one is rolled back, and one misses its deadline.
     drop(transfer(&house, &coordinator, 10).await.unwrap());
     transfer(&house, &coordinator, 10).await.unwrap().roll_back().await;
     let mut late = coordinator.begin(std::time::Duration::from_millis(300)).await.unwrap();
@@ -26,7 +26,7 @@ async fn money_moves_or_stays() {
     assert_eq!(house.balances(1), (90, 110));
     assert_eq!(house.prepared(), 0);
 
-    // The ensemble keeps no record of what has ended.
+    // The ensemble keeps no record of a finished transaction.
     let log = children(&house, "/quorate/tx/log").await;
     let folder = format!("/quorate/tx/log/{}", log[0]);
     soon("the record goes", async || children(&house, &folder).await.is_empty()).await;
@@ -37,7 +37,7 @@ async fn money_moves_or_stays() {
 async fn one_that_cannot_commit_rolls_back_all() {
     let house = House::open();
     let coordinator = house.setup().start().await.unwrap();
-    // A statement has failed, and the client does not care.
+    // A statement fails, and the client ignores the error.
     let mut careless = transfer(&house, &coordinator, 10).await.unwrap();
     let bank = careless.on(&house.bank).await.unwrap();
     assert!(bank.execute("SELECT 1/0", &[]).await.is_err());
@@ -48,14 +48,14 @@ async fn one_that_cannot_commit_rolls_back_all() {
     assert!(failure.to_string().contains("current transaction is aborted"), "{failure}");
     assert_eq!(house.balances(1), (100, 100));
 
-    // PostgreSQL prepares no transaction with a temporary table.
+    // PostgreSQL cannot prepare a transaction that uses a temporary table.
     let mut odd = transfer(&house, &coordinator, 10).await.unwrap();
     let bank = odd.on(&house.bank).await.unwrap();
     bank.execute("CREATE TEMP TABLE t (n INT)", &[]).await.unwrap();
     let refused = odd.commit().await.unwrap_err();
     assert!(refused.to_string().contains("temporary"), "{refused}");
 
-    // A type of the client's own.
+    // A custom resource type.
     let witness = Witness::default();
     let mut more = transfer(&house, &coordinator, 10).await.unwrap();
     *more.on(&witness).await.unwrap() -= 1;
@@ -74,7 +74,7 @@ async fn one_that_cannot_commit_rolls_back_all() {
 async fn reading_and_one_database_need_no_record() {
     let house = House::open();
     let coordinator = house.setup().start().await.unwrap();
-    // Nobody can record anything now.
+    // The ensemble is unreachable from here on, so nothing can be recorded.
     house.ensemble.network().refuse(true);
     house.ensemble.network().cut();
     let read = async || {
@@ -119,7 +119,7 @@ async fn s68_what_a_database_cannot_do_is_said_by_its_name() {
     assert!(error.contains("nowhere: ") && error.contains("does not exist"), "{error}");
     assert!(!error.contains("s3cret"), "{error}");
 
-    // As PostgreSQL is installed.
+    // PostgreSQL's default setting.
     let plain = Server::start(Kind::Postgres, &["-c", "max_prepared_transactions=0"]).unwrap();
     plain.run("CREATE TABLE notes (n INT)").unwrap();
     let plain = Postgres::new("plain", &plain.parameters("postgres")).map(|one| (one, plain));

@@ -1,4 +1,5 @@
-//! What the databases themselves answer, in each state of a branch. The resources rest on it.
+//! The responses of the databases themselves in each state of a branch. The resource
+//! implementations depend on this behaviour.
 
 use crate::house::{House, TIME, transfer};
 use mysql_async::prelude::Queryable;
@@ -10,7 +11,7 @@ const NAME: &str = "quorate/aaaaaaaa/1-1/0";
 const XID: &str = "'quorate/aaaaaaaa/1-1','0',5338232";
 const CHANGE: &str = "UPDATE accounts SET balance = 0 WHERE id = 1";
 
-/// The code of its error, or 0.
+/// Runs a statement, and returns its error code, or 0.
 async fn code(conn: &mut Conn, sql: &str) -> u16 {
     match conn.query_drop(sql.replace('*', XID)).await {
         Ok(()) => 0,
@@ -34,8 +35,8 @@ async fn s55_mariadb_takes_each_verb_in_its_state_alone() {
         "XA ROLLBACK *",
         "BEGIN",
     ];
-    // 1397: there is no such branch. 1398: this makes no sense. 1399: not in this state. 1400: a local
-    // transaction is open. 1440: there is such a branch.
+    // 1397: unknown XID. 1398: invalid arguments. 1399: not allowed in this state. 1400: a local
+    // transaction is open. 1440: duplicate XID.
     for (state, steps, expected) in [
         ("missing", &[][..], [0, 0, 1399, 1399, 1398, 1397, 1397, 0]),
         ("local", &["BEGIN", CHANGE], [1400, 0, 1399, 1399, 1400, 1400, 1400, 0]),
@@ -70,13 +71,13 @@ async fn s56_one_of_two_that_wait_for_each_other_is_rolled_back_everywhere() {
     let (here, there) = (one.on(&house.shop).await.unwrap(), other.on(&house.shop).await.unwrap());
     let (first, second) = tokio::join!(here.query_drop(take(2)), there.query_drop(take(1)));
     assert!(first.is_ok() != second.is_ok(), "{first:?}, {second:?}");
-    // Neither client cares, and the database does.
+    // Both clients ignore the deadlock error, but the database rejects one commit.
     let (first, second) = (one.commit().await, other.commit().await);
     assert!(first.is_ok() != second.is_ok(), "{first:?}, {second:?}");
     let balances = [house.balances(1), house.balances(2)];
     let expected = if first.is_ok() { [(99, 99), (100, 99)] } else { [(100, 99), (99, 99)] };
     assert_eq!((house.prepared(), balances), (0, expected));
-    // Its connection serves again.
+    // The victim's connection is usable again.
     let next = transfer(&house, &coordinator, 10).await.unwrap();
     assert_eq!(next.commit().await, Ok(Committed::Everywhere));
 }
@@ -134,7 +135,7 @@ async fn s68_postgresql_keeps_what_is_prepared_from_all_who_may_not_finish_it() 
         "{refused:?}"
     );
 
-    // s69: it outlives its server, too.
+    // A prepared transaction also survives a server crash.
     house.postgres.kill().unwrap();
     house.postgres.start_again().unwrap();
     assert_eq!((house.prepared(), house.balances(1)), (1, (100, 100)));

@@ -1,4 +1,4 @@
-//! A resource of one's own: a number in memory, which tells a test when it is asked for its vote.
+//! A custom resource: a number in memory, which notifies the test when it is asked to vote.
 
 use quorate_tx::{BranchName, Failure, Found, Outcome, Prepared, Resource};
 use std::collections::BTreeMap;
@@ -12,11 +12,11 @@ pub(crate) struct Witness {
     pub(crate) name: &'static str,
     pub(crate) total: Arc<Mutex<i64>>,
     pub(crate) prepared: Arc<Mutex<BTreeMap<String, i64>>>,
-    /// Told when the branch is prepared.
+    /// Notified when the branch is asked to prepare.
     pub(crate) is_asked: Arc<Notify>,
-    /// It votes only after this, if it is there.
+    /// If set, the witness votes only after this is notified.
     pub(crate) may_vote: Option<Arc<Notify>>,
-    /// So many times more it cannot finish a branch, as if its disk were full.
+    /// The remaining number of times that finishing a branch fails, as if the disk were full.
     pub(crate) refusals: Arc<AtomicU32>,
 }
 

@@ -1,11 +1,12 @@
-//! Throughput and memory of one `quorate tx serve`, with participants that keep nothing.
+//! Measures the throughput and memory of one `quorate tx serve`, with stateless participants.
 //!
 //! ```text
 //! cargo build --release
 //! cargo run --release -p tx-service --example measure_service -- target/release/quorate [COUNT [keys]]
 //! ```
-//! Each transaction has two steps with a try and a confirm, so it takes four requests and four calls.
-//! With `keys` it has an idempotency key too. The ensemble is one durable server. Linux only.
+//! Each transaction has two steps with a try and a confirm, so it takes four requests and four
+//! calls. With `keys` it has an idempotency key too. The ensemble is one durable server. Linux
+//! only.
 
 use std::error::Error;
 use std::net::TcpListener as StdListener;
@@ -19,7 +20,7 @@ use tokio::task::JoinSet;
 
 type Result<T> = std::result::Result<T, Box<dyn Error + Send + Sync>>;
 
-/// A process that ends when it is dropped.
+/// A child process that is killed when it is dropped.
 struct Process(Child);
 
 impl Drop for Process {
@@ -123,7 +124,7 @@ async fn post(stream: &mut BufReader<TcpStream>, path: &str, body: &str) -> Resu
     if head.starts_with("HTTP/1.1 20") { Ok(body) } else { Err(format!("{head}{body}").into()) }
 }
 
-/// Answers every call with 200, and counts the confirms.
+/// Responds to every call with 200, and counts the confirms.
 async fn participate(listener: TcpListener, confirms: Arc<AtomicU64>) {
     while let Ok((stream, _)) = listener.accept().await {
         let (mut stream, confirms) = (BufReader::new(stream), Arc::clone(&confirms));

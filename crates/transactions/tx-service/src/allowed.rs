@@ -1,23 +1,23 @@
-//! Which addresses services may have. Without this, whoever reaches the API could have it send requests
-//! to any machine that this one reaches.
+//! The allowlist of service URLs. Without it, any client of the API could make the server send
+//! requests to any machine that the server can reach (SSRF).
 
-/// The beginnings of all URLs that may be called.
+/// The prefixes of the URLs that may be called.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Allowed(Vec<Prefix>);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Prefix {
-    /// Scheme and host with its port, in small letters.
+    /// The scheme, host and port, in lowercase.
     origin: String,
-    /// Without a slash at its end.
+    /// The path, without a trailing slash.
     path: String,
 }
 
 impl Allowed {
-    /// Reads prefixes such as `https://stock.example.com/orders`.
+    /// Parses prefixes such as `https://stock.example.com/orders`.
     ///
     /// # Errors
-    /// The first one that is no such URL.
+    /// The first prefix that is not such a URL.
     pub fn new(prefixes: &[String]) -> Result<Allowed, String> {
         let read = |text: &String| {
             let (origin, path) = split(text).ok_or_else(|| text.clone())?;
@@ -38,8 +38,8 @@ impl Allowed {
     }
 }
 
-/// The origin and the path of a URL. `None` for one whose server could see another path than it has
-/// here, or whose host is not where people look for it.
+/// The origin and the path of a URL. `None` if the target server could interpret the path
+/// differently, or if the host is disguised, for example by user info.
 fn split(url: &str) -> Option<(String, String)> {
     let (scheme, rest) = url.split_once("://")?;
     if !["http", "https"].contains(&scheme.to_ascii_lowercase().as_str()) {

@@ -1,7 +1,7 @@
-//! Services that take part by try, confirm and cancel.
+//! Services that take part in transactions through try, confirm and cancel (TCC).
 //!
-//! `ROOT/calls/ID-BRANCH` has the list of a transaction's steps before the first one is tried. So any
-//! server can send them the outcome, and one that never ends is found.
+//! Each step is stored in the list at `ROOT/calls/ID-BRANCH` before it is tried. Any server can
+//! therefore deliver the outcome to the services, and can find a transaction that never ends.
 
 use crate::delivery::Deliveries;
 use crate::step::{Objection, Policy, Request, Step, is_credential};
@@ -13,7 +13,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// All services, as one resource: a transaction has one branch for them, however many they are.
+/// All services, as one resource: a transaction has a single branch for all the services that it
+/// calls.
 #[derive(Clone)]
 pub struct Calls {
     pub(crate) shared: Arc<Shared>,
@@ -31,18 +32,18 @@ pub(crate) struct Shared {
 pub struct Steps {
     branch: BranchName,
     list: Vec<(Step, Tried)>,
-    /// How many of them the ensemble is known to have.
+    /// The number of steps that are known to be stored in the ensemble.
     stored: usize,
-    /// Whether the node may exist.
+    /// Whether the znode may exist.
     is_created: bool,
 }
 
-/// What came of a call.
+/// The result of a call.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Tried {
-    /// There was no answer.
+    /// There was no response.
     Unclear(String),
-    /// The service has answered with this status and text.
+    /// The service responded with this status and body.
     Answered(u16, String),
 }
 
@@ -50,7 +51,7 @@ pub(crate) enum Tried {
 #[derive(Debug)]
 pub(crate) enum NotTried {
     Objected(Objection),
-    /// The session of the transaction is over, so it cannot commit.
+    /// The session of the transaction has ended, so it cannot commit.
     Fenced,
     Ensemble(quorate_tx::Error),
 }
@@ -59,14 +60,15 @@ impl Calls {
     /// The name of this resource in records and lists.
     pub const NAME: &str = "services";
 
-    /// The services of the transactions that a coordinator's session leads to.
+    /// Creates the resource, which stores its steps through a coordinator's session.
     #[must_use]
     pub fn new(session: Session, policy: Policy) -> Calls {
         let (caller, deliveries) = (Caller::new(Trust::system()), Deliveries::default());
         Calls { shared: Arc::new(Shared { session, policy, caller, deliveries }) }
     }
 
-    /// Tries a step, but not beyond `until`. The same step is tried again only if it got no answer.
+    /// Tries a step, with `until` as the deadline. A repeated step is tried again only if it got no
+    /// response.
     pub(crate) async fn attempt(
         &self,
         steps: &mut Steps,
@@ -120,7 +122,8 @@ impl Calls {
             return Err(NotTried::Fenced);
         }
         loop {
-            // A sweep cancels the steps that it finds, so none may be added once it can begin.
+            // A sweep cancels the steps that it finds, so no step may be added once a sweep can
+            // begin.
             let request = Transaction::new().check(&guard, None);
             let request = match std::mem::replace(&mut steps.is_created, true) {
                 true => request.set(&node, text.clone(), None),
@@ -141,7 +144,7 @@ impl Calls {
         Ok(())
     }
 
-    /// Sends one request of a step, if this server may.
+    /// Sends one request of a step, if this server's policy allows it.
     pub(crate) async fn call(
         &self,
         id: Id,
@@ -167,7 +170,8 @@ impl Calls {
             Ok(answer) => answer,
             Err(text) => return Ok(Tried::Unclear(text)),
         };
-        // Services repeat requests in their errors, which go to clients, logs and the ensemble.
+        // Redact secrets: services echo requests in their errors, which reach clients, logs and the
+        // ensemble.
         let named = step.headers.iter().chain(&request.headers).filter(|(name, value)| {
             is_credential(name) || matches!(value, crate::step::Header::Secret { .. })
         });
@@ -207,7 +211,7 @@ impl Calls {
 impl Resource for Calls {
     type Work = Steps;
 
-    /// One service may confirm, and the next one fail.
+    /// Not atomic: one service may confirm, and the next one fail.
     const COMMITS_ALONE: bool = false;
 
     fn name(&self) -> &str {
@@ -253,7 +257,7 @@ impl Resource for Calls {
 }
 
 impl Tried {
-    /// Why it is no success.
+    /// The reason for the failure, or `None` if the call succeeded.
     pub(crate) fn error(&self) -> Option<String> {
         match self {
             Tried::Answered(200..=299, _) => None,
@@ -276,5 +280,5 @@ impl fmt::Debug for Calls {
 /// How long a request waits for the ensemble.
 pub(crate) const ENSEMBLE_MAX: Duration = Duration::from_secs(10);
 const TRY_AGAIN_AFTER: Duration = Duration::from_millis(200);
-/// A node of an ensemble has 1 MiB at most.
+/// The size limit of a step list. A znode holds at most 1 MiB.
 const LIST_MAX: usize = 256 * 1024;

@@ -1,4 +1,4 @@
-//! Sends confirms and cancels, and lets operators see, retry and give up those that fail.
+//! Sends confirms and cancels, and lets operators list, retry and abandon those that fail.
 
 use crate::calls::{Calls, unclear};
 use crate::step::{Objection, Step, Trouble};
@@ -9,7 +9,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
-/// The nodes whose steps this process is calling.
+/// The znodes whose steps this process is currently delivering.
 #[derive(Debug, Default)]
 pub(crate) struct Deliveries(Mutex<BTreeSet<String>>);
 
@@ -22,32 +22,32 @@ impl Deliveries {
 /// A step whose confirm or cancel has failed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct StuckStep {
-    /// Its transaction.
+    /// The transaction id.
     pub transaction: String,
-    /// Its name.
+    /// The name of the step.
     pub step: String,
     /// `confirm` or `cancel`.
     pub action: String,
-    /// How many calls have failed.
+    /// The number of failed calls.
     pub attempts: u32,
-    /// Why the last one did.
+    /// The error of the last call.
     pub error: String,
     /// The time since the first failure.
     pub age_seconds: u64,
-    /// Whether it has used up its retries.
+    /// Whether the step has exhausted its retries.
     pub suspended: bool,
 }
 
-/// What an operator does with a stuck step.
+/// An operator's action on a stuck step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Remedy {
-    /// Calls it again, with all of its retries.
+    /// Calls the step again, with its retry count reset.
     Retry,
-    /// Never calls it again, and goes on with the next step.
+    /// Abandons the step, and continues with the next one.
     GiveUp,
 }
 
-/// The steps that are left, with the version of their node.
+/// The remaining steps, with the version of their znode.
 struct List {
     node: String,
     steps: VecDeque<Step>,
@@ -55,7 +55,8 @@ struct List {
 }
 
 impl Calls {
-    /// Sends the outcome in a task of its own, because a call may take longer than the caller waits.
+    /// Delivers the outcome in a separate task, because a call may take longer than the caller
+    /// waits.
     pub(crate) async fn deliver(
         &self,
         branch: &BranchName,
@@ -75,7 +76,7 @@ impl Calls {
         result.ok().and_then(Result::ok).unwrap_or_else(|| Err(in_flight()))
     }
 
-    /// Confirms the steps in their order, or cancels them in the opposite one.
+    /// Confirms the steps in order, or cancels them in reverse order.
     async fn send_all(&self, id: Id, node: &str, outcome: Outcome) -> Result<Found, Failure> {
         let client = self.client().await.map_err(unclear)?;
         let Some(mut list) = List::read(&client, node).await.map_err(unclear)? else {
@@ -101,7 +102,7 @@ impl Calls {
         Ok(Found::Branch)
     }
 
-    /// Calls one step if its turn has come, and notes a failure in it.
+    /// Calls one step if its next attempt is due, and records a failure in the step.
     async fn send(&self, id: Id, step: &mut Step, outcome: Outcome) -> Result<(), Failure> {
         let (action, request) = match outcome {
             Outcome::Commit => ("confirm", &step.confirm),
@@ -121,7 +122,8 @@ impl Calls {
                 Some(error) => (error, 1),
                 None => return Ok(()),
             },
-            // Another server may be allowed to, and its failures say more.
+            // Keep the recorded failure: another server may be allowed to call, and its errors are
+            // more informative.
             Err(Objection::Forbidden(why) | Objection::Invalid(why)) if step.failure.is_some() => {
                 return Err(fail(&why));
             }
@@ -142,7 +144,7 @@ impl Calls {
     /// The steps of all servers whose confirm or cancel has failed.
     ///
     /// # Errors
-    /// If the ensemble cannot be asked, or a list of steps cannot be read.
+    /// If the ensemble cannot be queried, or a list of steps cannot be parsed.
     pub async fn stuck(&self) -> Result<Vec<StuckStep>, quorate_tx::Error> {
         let (client, mut stuck) = (self.client().await?, Vec::new());
         for branch in self.branches().await? {
@@ -166,8 +168,8 @@ impl Calls {
         Ok(stuck)
     }
 
-    /// Changes a stuck step in the ensemble; the server that finishes its transaction does the rest.
-    /// Returns whether there is such a step.
+    /// Updates a stuck step in the ensemble; the server that finishes its transaction then acts on
+    /// the change. Returns whether such a step exists.
     ///
     /// # Errors
     /// If the ensemble cannot be used.
@@ -231,7 +233,7 @@ fn now_ms() -> u64 {
 
 /// How long a commit or a sweep waits for the services of one transaction.
 const WAIT_MAX: Duration = Duration::from_secs(5);
-/// After a crash, the calls of this much time are repeated.
+/// How often progress is saved. After a crash, the calls since the last save are repeated.
 const SAVE_EVERY: Duration = Duration::from_secs(1);
-/// Characters of an error that the ensemble keeps.
+/// The maximum number of characters of an error that are stored in the ensemble.
 const ERROR_MAX: usize = 300;

@@ -1,23 +1,24 @@
-//! All that is in doubt or stuck, for `quorate tx list` and the API.
+//! In-doubt transactions and stuck steps, for `quorate tx list` and the API.
 
 use crate::{Calls, StuckStep};
 use quorate_tx::{Coordinator, Error, Outcome, Owner, Survey, Waiting};
 use serde_json::{Value, json};
 
-/// What the databases, the ensemble and the lists of steps show at a moment.
+/// The current in-doubt state of the databases, the ensemble and the step lists.
 #[derive(Clone, Debug, Default)]
 pub struct Doubts {
-    /// Prepared branches, reports, and what could not be checked.
+    /// Prepared branches, reports, and checks that failed.
     pub survey: Survey,
     /// Steps whose confirm or cancel has failed.
     pub steps: Vec<StuckStep>,
 }
 
 impl Doubts {
-    /// Asks all of them. The coordinator must have `calls` among its resources.
+    /// Queries the databases, the ensemble and the step lists. The coordinator must have `calls`
+    /// among its resources.
     ///
     /// # Errors
-    /// If the ensemble cannot be asked.
+    /// If the ensemble cannot be queried.
     pub async fn gather(coordinator: &Coordinator, calls: &Calls) -> Result<Doubts, Error> {
         let mut survey = coordinator.survey().await?;
         let steps = calls.stuck().await.unwrap_or_else(|error| {
@@ -34,7 +35,7 @@ impl Doubts {
         branches.is_empty() && reports.is_empty() && failures.is_empty() && self.steps.is_empty()
     }
 
-    /// Keeps what belongs to one transaction, and the failures of databases.
+    /// Keeps only the entries of one transaction, and the database failures.
     pub fn keep_only(&mut self, id: &str) {
         let Survey { branches, records, reports, waiting, failures, .. } = &mut self.survey;
         let is_about =
@@ -49,7 +50,7 @@ impl Doubts {
         self.steps.retain(|step| step.transaction == id);
     }
 
-    /// The same for programs.
+    /// The JSON form, for programs.
     #[must_use]
     pub fn json(&self) -> Value {
         let survey = &self.survey;

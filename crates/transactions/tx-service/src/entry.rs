@@ -9,9 +9,9 @@ use tokio::sync::{Mutex, watch};
 use tokio::time::Instant;
 
 pub(crate) struct Entry {
-    /// `None` once it is ending.
+    /// `None` once the transaction is ending.
     pub(crate) work: Mutex<Option<Work>>,
-    /// Whether its client wants a commit. The first wish counts.
+    /// Whether the client has requested a commit or an abort. The first request wins.
     wish: watch::Sender<Option<bool>>,
     state: watch::Sender<State>,
     pub(crate) time: Duration,
@@ -24,19 +24,19 @@ pub(crate) struct Work {
     pub(crate) lent: Vec<(Database, BranchName)>,
 }
 
-/// How far a transaction is.
+/// The state of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(tag = "state", rename_all = "snake_case")]
 pub(crate) enum State {
-    /// Its client works.
+    /// The client is still working.
     Open,
-    /// All have committed.
+    /// All branches have committed.
     Committed,
-    /// It is decided, and some have not committed yet.
+    /// The commit is decided, but some branches have not committed yet.
     Committing,
-    /// It will never commit.
+    /// The transaction will never commit.
     Aborted { reason: String },
-    /// The ensemble has not answered yet whether it has the commit.
+    /// The ensemble has not confirmed yet whether it has recorded the commit.
     Unknown,
 }
 
@@ -51,7 +51,7 @@ impl Entry {
         }
     }
 
-    /// Asks for the end, and waits for the first answer.
+    /// Requests a commit or an abort, and waits for the first result.
     pub(crate) async fn end(&self, commits: bool) -> State {
         self.wish.send_if_modified(|wish| wish.is_none() && wish.replace(commits).is_none());
         self.ended().await
@@ -69,7 +69,8 @@ impl Entry {
         states.borrow().clone()
     }
 
-    /// Ends the transaction when its client asks or its time is over. Returns the last state.
+    /// Ends the transaction when its client requests it or its timeout expires. Returns the last
+    /// state.
     pub(crate) async fn run(&self, id: Id, coordinator: &Coordinator) -> State {
         let mut wishes = self.wish.subscribe();
         let _ = tokio::time::timeout_at(self.until, wishes.wait_for(Option::is_some)).await;
@@ -84,7 +85,7 @@ impl Entry {
             State::Aborted { reason: reason.to_owned() }
         };
         if matches!(state, State::Aborted { .. }) {
-            // The client may ask another server next.
+            // Flush the abort to the ensemble, because the client may query another server next.
             let _ = tokio::time::timeout(FLUSH_MAX, coordinator.flush()).await;
         }
         self.state.send_replace(state.clone());
@@ -145,9 +146,9 @@ impl State {
     }
 }
 
-/// The longest time that a client waits for an answer.
+/// The maximum time that a client waits for a response.
 pub(crate) const ANSWER_MAX: Duration = Duration::from_secs(60);
-/// How often the ensemble is asked for an outcome that is awaited.
+/// The interval at which the ensemble is polled for a pending outcome.
 pub(crate) const ASK_EVERY: Duration = Duration::from_millis(200);
 const FLUSH_MAX: Duration = Duration::from_secs(1);
 /// After an abort, a client has this long to roll back before it is disconnected.

@@ -1,4 +1,4 @@
-//! What Prometheus is told.
+//! The Prometheus metrics.
 
 use crate::{Doubts, Service};
 use quorate_tx::Figures;
@@ -7,8 +7,9 @@ use std::fmt::Write;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-/// Counts of this process, and what the databases have prepared now. These are asked for each answer; one
-/// that fails is left out, and all are if the survey takes too long.
+/// Renders the counters of this process, and the branches that are currently prepared in the
+/// databases. The databases are queried on every scrape. A database that fails is omitted, and all
+/// are omitted if the survey times out.
 pub(crate) async fn text(service: &Service) -> String {
     let coordinator = &service.coordinator;
     let Figures { begun, committed, aborted, unknown, swept } = coordinator.figures();
@@ -75,5 +76,5 @@ fn family(
     }
 }
 
-/// Below the 10 s after which Prometheus gives up by default.
+/// The survey timeout, below Prometheus's default scrape timeout of 10 s.
 const SURVEY_MAX: Duration = Duration::from_secs(8);

@@ -1,7 +1,8 @@
 //! Idempotency keys, which all servers share.
 //!
-//! `ROOT/keys/XX/HASH` has the ID of the key's transaction, and for how many milliseconds after its
-//! last change it is kept. The 256 parents keep each list of children below the size of one answer.
+//! `ROOT/keys/XX/HASH` holds the ID of the key's transaction, and the number of milliseconds for
+//! which the key is kept after its last change. The 256 parent znodes keep each list of children
+//! small enough for one response.
 
 use crate::calls::ENSEMBLE_MAX;
 use quorate_client::{Client, Error as Refusal, if_there};
@@ -16,14 +17,14 @@ pub(crate) struct Keys {
     pub(crate) count_max: u32,
 }
 
-/// A key as it was read.
+/// An idempotency key, as read from the ensemble.
 #[derive(Debug)]
 pub(crate) struct Key {
     client: Client,
     path: String,
-    /// Its transaction and the version of its node, if it is in use.
+    /// The key's transaction and the version of its znode, if the key is in use.
     bound: Option<(Id, i32)>,
-    /// Whether it would be one too many.
+    /// Whether creating the key would exceed the limit.
     pub(crate) is_over_limit: bool,
 }
 
@@ -80,7 +81,7 @@ impl Keys {
             |mtime: i64| Duration::from_millis(u64::try_from(stat.mtime - mtime).unwrap_or(0));
         for bucket in client.children(&self.parent()).await? {
             let bucket = format!("{}/{bucket}", self.parent());
-            // Its time of change tells other servers that it has just been done.
+            // The bucket's mtime shows other servers that it has just been scanned.
             let due = client.exists(&bucket).await?;
             let due = due.filter(|it| it.num_children > 0 && age(it.mtime) > self.period() / 2);
             let Some(due) = due else { continue };
@@ -101,7 +102,7 @@ impl Keys {
                     }
                 }
                 for delete in deletes {
-                    // A key that stays is found again the next time.
+                    // A key whose deletion fails is found again by the next scan.
                     let _ = delete.await;
                 }
             }

@@ -1,7 +1,11 @@
-//! Transactions over several databases and services, by HTTP.
+//! Transactions over several databases and services, through an HTTP API.
 //!
-//! [`Service`] has the transactions that this server has begun, and [`routes()`] is its API. [`Calls`]
-//! makes services take part: whichever server finishes a transaction sends its confirms or cancels.
+//! [`Service`] holds the transactions that this server has begun, and [`routes()`] is its API.
+//! [`Calls`] lets services take part: whichever server finishes a transaction sends its confirms or
+//! cancels.
+//!
+//! # Invariants
+//! - A server never calls a URL that its operator has not allowed (see [`Allowed`]).
 
 mod allowed;
 mod calls;

@@ -1,4 +1,4 @@
-//! The routes of the API. `openapi.json` describes them for programs, and is served, too.
+//! The routes of the API. `openapi.json` describes them, and is also served.
 
 use crate::calls::Tried;
 use crate::entry::ANSWER_MAX;
@@ -22,18 +22,18 @@ use tokio::runtime::Handle;
 #[derive(Clone)]
 struct Site {
     service: Arc<Service>,
-    /// Connections to databases and timers belong to it, and not to the threads of the port.
+    /// The runtime that owns the database connections and timers, as opposed to the HTTP threads.
     runtime: Handle,
 }
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Begin {
-    /// How many seconds the transaction may take.
+    /// The transaction timeout, in seconds.
     timeout: Option<f64>,
-    /// The same key again means the same transaction.
+    /// An idempotency key: a request with the same key gets the same transaction.
     key: Option<String>,
-    /// A key whose transaction was aborted gets a new one.
+    /// Whether to begin a new transaction if the key's transaction was aborted.
     #[serde(default)]
     retry: bool,
 }
@@ -42,20 +42,20 @@ struct Begin {
 #[serde(deny_unknown_fields)]
 struct Branch {
     database: String,
-    /// Tells several branches in one database apart.
+    /// A label that distinguishes several branches in one database.
     #[serde(default)]
     branch: String,
 }
 
 #[derive(Debug, Deserialize)]
 struct Wait {
-    /// Seconds.
+    /// How long to wait for a final state, in seconds.
     wait: Option<f64>,
 }
 
 type Answer = Result<Response, Refusal>;
 
-/// All routes. To be called within the runtime that the service belongs to.
+/// All routes. Must be called within the runtime that the service belongs to.
 pub fn routes(service: Arc<Service>) -> Router {
     let site = Site { service, runtime: Handle::current() };
     Router::new()
@@ -74,7 +74,7 @@ pub fn routes(service: Arc<Service>) -> Router {
 }
 
 impl Site {
-    /// Does something on the runtime of the service. It goes on if the client hangs up.
+    /// Runs a handler on the service's runtime. The handler continues if the client disconnects.
     async fn run<F>(self, work: impl FnOnce(Arc<Service>) -> F) -> Response
     where
         F: Future<Output = Answer> + Send + 'static,
@@ -90,7 +90,7 @@ impl Site {
     }
 }
 
-/// A body of JSON; an empty one is that of `{}`.
+/// Parses a JSON body. An empty body counts as `{}`.
 fn read<T: DeserializeOwned>(body: &[u8]) -> Result<T, Refusal> {
     let body = if body.is_empty() { b"{}" } else { body };
     serde_json::from_slice(body).map_err(|error| Refusal::Bad(format!("the body: {error}")))
@@ -260,5 +260,5 @@ impl IntoResponse for Refusal {
     }
 }
 
-/// The usual and the longest time of a transaction. Its locks last as long.
+/// The default and the maximum timeout of a transaction, which also bounds how long it holds locks.
 const TIME: (Duration, Duration) = (Duration::from_secs(30), Duration::from_secs(3_600));

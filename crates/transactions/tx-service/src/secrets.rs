@@ -1,10 +1,11 @@
-//! Header values that a step names, and that only servers know.
+//! Secret header values, which a step refers to by name and only the servers know.
 
 use crate::Allowed;
 use std::path::{Path, PathBuf};
 
-/// A file of lines `NAME URL VALUE`. A value is sent only to addresses that begin with its URL, so a
-/// client cannot have it sent to another service. The file is read at each use, so it can be rotated.
+/// A file of lines `NAME URL VALUE`. A value is sent only to addresses that begin with its URL, so
+/// a client cannot redirect it to another service. The file is read at each use, so secrets can be
+/// rotated.
 #[derive(Debug, Default)]
 pub struct Secrets(Option<PathBuf>);
 
@@ -15,10 +16,10 @@ struct Line<'a> {
 }
 
 impl Secrets {
-    /// Checks the file.
+    /// Opens and validates the file.
     ///
     /// # Errors
-    /// If it cannot be read. The text has no value of it.
+    /// If the file cannot be read or parsed. The message contains no secret.
     pub fn open(path: &Path) -> Result<Secrets, String> {
         let secrets = Secrets(Some(path.to_owned()));
         secrets.read(|_| ())?;

@@ -1,6 +1,7 @@
 //! The transactions that clients of this server begin, and the outcomes of all servers.
 //!
-//! The table has only transactions whose outcome is not final. The ensemble has the others.
+//! The table holds the transactions whose outcome is not final, and a cache of recent outcomes. All
+//! other outcomes are read from the ensemble.
 
 use crate::Calls;
 use crate::calls::{ENSEMBLE_MAX, NotTried, Tried};
@@ -16,7 +17,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// A database that clients may use, by the software that it is.
+/// A database that clients may use.
 #[derive(Clone, Debug)]
 pub enum Database {
     /// PostgreSQL.
@@ -31,9 +32,9 @@ pub struct Limits {
     /// How long a key is kept after its transaction's timeout. The coordinator must keep outcomes for
     /// at least as long.
     pub keep_keys: Duration,
-    /// About how many keys the ensemble may have.
+    /// The approximate maximum number of keys in the ensemble.
     pub keys_max: u32,
-    /// How many transactions of this server may be without a final outcome.
+    /// The maximum number of transactions on this server that have no final outcome.
     pub open_max: usize,
 }
 
@@ -56,35 +57,35 @@ pub struct Service {
 #[derive(Default)]
 struct Table {
     entries: BTreeMap<Id, Arc<Entry>>,
-    /// The last outcomes, with the reasons of aborts, which the ensemble does not keep.
+    /// Recent outcomes, with the reasons for aborts, which the ensemble does not store.
     recent: BTreeMap<Id, State>,
     oldest_first: VecDeque<Id>,
 }
 
-/// Where a transaction is.
+/// The result of looking up a transaction.
 enum Found {
     Here(Arc<Entry>),
     Decided(State),
 }
 
-/// What a client is told of a transaction.
+/// A transaction as the API returns it.
 #[derive(Debug, serde::Serialize)]
 pub(crate) struct Shown {
     id: String,
     #[serde(flatten)]
     state: State,
-    /// Seconds until it is rolled back.
+    /// Seconds until the transaction is rolled back.
     #[serde(skip_serializing_if = "Option::is_none")]
     expires_in: Option<f64>,
-    /// An earlier request with the same key has begun it.
+    /// Whether an earlier request with the same key began the transaction.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     repeated: bool,
-    /// The server that has it open, if that is another one.
+    /// The server on which the transaction is open, if it is not this server.
     #[serde(skip_serializing_if = "Option::is_none")]
     server: Option<String>,
 }
 
-/// Why something cannot be done.
+/// Why a request is rejected.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Refusal {
     #[error("no transaction {0} is known: its outcome has expired, or it was never begun")]
@@ -108,7 +109,8 @@ pub(crate) enum Refusal {
 }
 
 impl Service {
-    /// Offers these databases and services. The coordinator must record every outcome.
+    /// Creates the service for these databases and `calls`. The coordinator must record every
+    /// outcome.
     #[must_use]
     pub fn new(
         coordinator: Coordinator,
@@ -129,8 +131,8 @@ impl Service {
         self.table.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Begins a transaction, or returns the one that any server has begun with this key. With
-    /// `retries`, a key whose transaction was aborted gets a new one.
+    /// Begins a transaction, or returns the transaction that any server has begun with this key.
+    /// With `retries`, a key whose transaction was aborted gets a new transaction.
     pub(crate) async fn begin_once(
         self: &Arc<Service>,
         name: &str,
@@ -145,7 +147,7 @@ impl Service {
             if let Some(id) = key.transaction() {
                 match self.show(id, Duration::ZERO).await {
                     Ok(Shown { state: State::Aborted { .. }, .. }) if retries => {}
-                    // Its outcome has expired, so the key has too.
+                    // The outcome has expired, so the key counts as expired too.
                     Err(Refusal::NoTransaction(_)) => {}
                     Ok(shown) => return Ok(Shown { repeated: true, ..shown }),
                     Err(Refusal::Elsewhere(_, server)) => {
@@ -249,7 +251,7 @@ impl Service {
         Ok(statements)
     }
 
-    /// Has a service take part.
+    /// Adds a step to a transaction, and sends its try.
     pub(crate) async fn step(&self, id: Id, step: Step) -> Result<Tried, Refusal> {
         step.check(&self.calls.shared.policy)?;
         let entry = self.entry(id).await?;
@@ -268,7 +270,7 @@ impl Service {
         }
     }
 
-    /// Ends a transaction, and says what has become of it.
+    /// Commits or aborts a transaction, and returns its state.
     pub(crate) async fn end(&self, id: Id, commits: bool) -> Result<Shown, Refusal> {
         Ok(match self.find(id).await? {
             Found::Here(entry) => Shown::new(id, entry.end(commits).await),
@@ -276,7 +278,7 @@ impl Service {
         })
     }
 
-    /// How far a transaction is. Waits up to `wait` for a final state.
+    /// The state of a transaction. Waits up to `wait` for a final state.
     pub(crate) async fn show(&self, id: Id, wait: Duration) -> Result<Shown, Refusal> {
         let until = Instant::now() + wait;
         loop {
@@ -369,7 +371,8 @@ impl std::fmt::Debug for Service {
     }
 }
 
-/// A request to an ensemble without a quorum would wait for as long as that lasts.
+/// Applies a timeout, because a request to an ensemble without a quorum would block until it has
+/// one again.
 async fn in_time<T>(work: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
     tokio::time::timeout(ENSEMBLE_MAX, work).await.unwrap_or(Err(Error::NoSession(ENSEMBLE_MAX)))
 }

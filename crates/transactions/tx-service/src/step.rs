@@ -1,6 +1,7 @@
-//! A step as clients send it, and as the ensemble keeps it.
+//! A step, as clients send it and as the ensemble stores it.
 //!
-//! Fields that are not set are not written, so the previous release can finish steps without them.
+//! Unset fields are not serialized, so that the previous release can finish steps that do not use
+//! them.
 
 use crate::{Allowed, Secrets};
 use axum::http::{HeaderName, HeaderValue};
@@ -9,7 +10,7 @@ use serde_json::value::RawValue;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// A service that takes part.
+/// The try, confirm and cancel requests of one participating service.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Step {
@@ -21,27 +22,27 @@ pub(crate) struct Step {
     pub(crate) confirm: Option<Request>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) cancel: Option<Request>,
-    /// For all three requests.
+    /// Headers for all three requests.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) headers: Headers,
-    /// Seconds for one call.
+    /// The timeout of one call, in seconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) timeout: Option<f64>,
-    /// How often a try is repeated that got no answer, or a status of 500 or more.
+    /// How many times a try is retried after no response, or a status of 500 or more.
     #[serde(default, skip_serializing)]
     pub(crate) try_retries: u32,
-    /// How often a confirm or cancel is repeated before it waits for an operator.
+    /// How many times a confirm or cancel is retried before the step waits for an operator.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) finish_retries: Option<u32>,
-    /// Seconds between two calls, at least.
+    /// The minimum time between two calls, in seconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) retry_interval: Option<f64>,
-    /// Only in the ensemble.
+    /// The delivery failure. Present only in the ensemble, never in a client's request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) failure: Option<Trouble>,
 }
 
-/// A `POST` with a body of JSON.
+/// A `POST` request with a JSON body.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Request {
@@ -73,7 +74,7 @@ pub(crate) type Headers = BTreeMap<String, Header>;
 )]
 pub(crate) enum Header {
     Text(String),
-    /// A line of the server's file of secrets.
+    /// A reference to an entry in the server's secrets file.
     Secret {
         secret: String,
     },
@@ -90,14 +91,14 @@ pub(crate) struct Trouble {
     pub(crate) last_ms: u64,
 }
 
-/// Why a server does not send a request.
+/// Why a server refuses to send a request.
 #[derive(Debug)]
 pub(crate) enum Objection {
     Invalid(String),
     Forbidden(String),
 }
 
-/// What a server may call, and with which secrets.
+/// The URLs that a server may call, and the secrets that it may send.
 #[derive(Debug, Default)]
 pub struct Policy {
     /// The URLs of services.
@@ -107,7 +108,7 @@ pub struct Policy {
 }
 
 impl Step {
-    /// Checks a step that a client has sent.
+    /// Validates a step that a client has sent.
     pub(crate) fn check(&self, policy: &Policy) -> Result<(), Objection> {
         let invalid = |text: &str| Err(Objection::Invalid(text.to_owned()));
         if !quorate_tx::is_name(&self.name) {
@@ -137,7 +138,7 @@ impl Step {
             .try_for_each(|request| self.headers_of(request, policy).map(drop))
     }
 
-    /// The headers of one of its requests, if this server may send it.
+    /// The headers for one of the step's requests, if this server may send that request.
     pub(crate) fn headers_of(
         &self,
         request: &Request,
@@ -171,7 +172,8 @@ impl Step {
         Ok(all.into_iter().collect())
     }
 
-    /// What the ensemble keeps. No other server sends the try, so its body and headers stay here.
+    /// The step as the ensemble stores it. No other server sends the try, so its body and headers
+    /// are omitted.
     pub(crate) fn stored(&self) -> Step {
         let url = self.attempt.url.split('?').next().unwrap_or_default().to_owned();
         Step { attempt: Request { url, body: None, headers: Headers::new() }, ..self.clone() }
@@ -185,7 +187,7 @@ impl Step {
         duration(self.retry_interval)
     }
 
-    /// Whether it has used up its retries, and waits for an operator.
+    /// Whether the step has exhausted its retries, and waits for an operator.
     pub(crate) fn is_suspended(&self) -> bool {
         self.failure.as_ref().zip(self.finish_retries).is_some_and(|(it, max)| it.attempts > max)
     }

@@ -1,4 +1,4 @@
-//! The API with services that take part. The crate `e2e` tests it with databases.
+//! Tests of the API with participating services. The crate `e2e` tests it with databases.
 
 mod api;
 mod fixture;

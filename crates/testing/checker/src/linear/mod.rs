@@ -1,17 +1,17 @@
 //! Decides whether a history is linearizable: whether its calls could have taken effect one at a
-//! time, each between its start and its return, with the outcomes that clients saw.
+//! time, each between its invocation and its return, with the outcomes that clients saw.
 //!
-//! This is a search over configurations: which calls have taken effect, and the state after them.
-//! The next call may be any that started before the first return among the remaining ones. No
-//! configuration is visited twice. Two rules keep their number small:
-//! - A call of unknown outcome may take effect at any time after its start, or never. Of several
-//!   with equal actions the oldest goes first, since nothing can tell them apart.
-//! - A call that changes nothing goes as soon as it may.
+//! The search runs over configurations. A configuration is a set of calls that have taken effect,
+//! and the resulting state. The next call may be any call that started before the first return
+//! among the remaining calls. No configuration is visited twice. Two rules keep their number small:
+//! - A call with an unknown outcome may take effect at any time after its start, or never. Among
+//!   such calls with equal actions the oldest is taken first, since they are indistinguishable.
+//! - A call that changes nothing is taken as early as possible.
 //!
-//! Judge objects one by one if no call touches two of them: a history is linearizable if and only
-//! if that of each object is. Sources: Wing, Gong, "Testing and verifying concurrent objects",
-//! 1993; Lowe, "Testing for linearizability", 2017 (remembering visited configurations); Herlihy,
-//! Wing, "Linearizability", 1990 (locality).
+//! Check objects separately if no call touches two of them: a history is linearizable if and only
+//! if the history of each object is. Sources: Wing, Gong, "Testing and verifying concurrent
+//! objects", 1993; Lowe, "Testing for linearizability", 2017 (remembering visited configurations);
+//! Herlihy, Wing, "Linearizability", 1990 (locality).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
@@ -29,12 +29,12 @@ pub trait Sequential {
     /// The state after the action, or `None` if it cannot have that outcome in `state`.
     fn step(&self, state: &Self::State, action: &Self::Action) -> Option<Self::State>;
 
-    /// Whether the action leaves every state as it is. The search takes such an action as soon as
-    /// it can, and tries no alternative.
+    /// Whether the action leaves every state unchanged. The search takes such an action as early as
+    /// possible, and tries no alternative.
     fn is_observation(&self, action: &Self::Action) -> bool;
 }
 
-/// A call as its client saw it. Times are of one clock, in any unit.
+/// A call as its client saw it. All times are from one clock, in any unit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Call<A> {
     /// The request and its outcome.
@@ -50,13 +50,13 @@ pub struct Call<A> {
 pub enum Verdict {
     /// There is an order that explains all outcomes.
     Linearizable,
-    /// There is no such order. The text says where the attempt with the most calls got stuck.
+    /// No such order exists. The text describes where the longest attempt got stuck.
     Not(String),
-    /// The search gave up after this many configurations.
+    /// The search stopped after this many configurations.
     Undecided(usize),
 }
 
-/// Searches for an order of `calls` that begins in the state `start`. It gives up after
+/// Searches for an order of `calls` that begins in the state `start`. It stops after
 /// `configurations_max` configurations, which bounds time and memory.
 pub fn linearize<S: Sequential>(
     object: &S,
@@ -100,7 +100,7 @@ pub fn linearize<S: Sequential>(
 struct Calls<'a, A> {
     /// Calls with a known outcome, sorted by their start.
     required: Vec<&'a Call<A>>,
-    /// Calls of unknown outcome, grouped by equal actions, with the sorted times of their starts.
+    /// Calls with an unknown outcome, grouped by equal actions, with their sorted start times.
     optional: Vec<(&'a A, Vec<u64>)>,
 }
 
@@ -117,7 +117,7 @@ struct Configuration<S> {
     state: S,
 }
 
-/// The most calls that the text of a verdict names.
+/// The maximum number of calls that the text of a verdict lists.
 const SHOWN_MAX: usize = 6;
 
 impl<'a, A: Ord + Debug> Calls<'a, A> {
@@ -132,8 +132,8 @@ impl<'a, A: Ord + Debug> Calls<'a, A> {
         Calls { required, optional: optional.into_iter().collect() }
     }
 
-    /// The required calls that may take effect next, and the time by which one of them must have:
-    /// the first return among all that remain.
+    /// The required calls that may take effect next, and the time by which one of them must take
+    /// effect: the earliest return among the remaining calls.
     fn window<S>(&self, at: &Configuration<S>) -> (Vec<usize>, u64) {
         let mut horizon = u64::MAX;
         let mut window = Vec::new();
@@ -151,7 +151,7 @@ impl<'a, A: Ord + Debug> Calls<'a, A> {
         (window, horizon)
     }
 
-    /// All configurations that are one call further, the likeliest first.
+    /// All configurations that are reachable with one more call, the likeliest first.
     fn nexts<S>(&self, object: &S, at: &Configuration<S::State>) -> Vec<Configuration<S::State>>
     where
         S: Sequential<Action = A>,
@@ -161,7 +161,7 @@ impl<'a, A: Ord + Debug> Calls<'a, A> {
         for n in window {
             let Some(state) = object.step(&at.state, &self.required[n].action) else { continue };
             if object.is_observation(&self.required[n].action) {
-                // It changes nothing, so an order with it at this point exists if any order does.
+                // The call changes nothing, so if any order exists, one exists with the call here.
                 return vec![self.with(at, n, state)];
             }
             steps.push((n, state));
@@ -176,7 +176,7 @@ impl<'a, A: Ord + Debug> Calls<'a, A> {
         required.chain(optional).collect()
     }
 
-    /// The configuration after the required call `n`, which left `state`.
+    /// The configuration after the required call `n`, which resulted in `state`.
     fn with<S: Clone>(&self, at: &Configuration<S>, n: usize, state: S) -> Configuration<S> {
         let mut next = Configuration { state, ..at.clone() };
         if n == next.before {

@@ -1,4 +1,4 @@
-//! Judges known histories, and compares the search with one that tries every order on small random
+//! Checks known histories, and compares the search with a brute-force search on small random
 //! histories.
 
 use super::{Call, Sequential, Verdict, linearize};
@@ -90,7 +90,7 @@ fn a_search_that_takes_too_long_says_so() {
     assert_eq!(linearize(&Register, 0, &calls, 1000), Verdict::Undecided(1000));
 }
 
-/// Decides the same question the slow way: tries every order, with every choice of lost calls.
+/// Decides linearizability by brute force: tries every order, with every subset of lost calls.
 fn by_force(calls: &[Call<Action>], done: &mut Vec<usize>, state: u8) -> bool {
     let left: Vec<usize> = (0..calls.len()).filter(|n| !done.contains(n)).collect();
     if left.iter().all(|n| calls[*n].returned.is_none()) {
@@ -129,8 +129,7 @@ fn small_histories_are_judged_as_by_trying_all_orders() {
                 let returned = (!rng.one_in(4)).then(|| invoked + rng.below(6));
                 Call { action, invoked, returned }
             })
-            // A read without a reply, or a lost swap that failed, says nothing and cannot be
-            // judged.
+            // A read without a reply, or a lost swap that failed, carries no information to check.
             .filter(|call| {
                 call.returned.is_some() || matches!(call.action, Write(_) | Swap(_, _, true))
             })

@@ -1,15 +1,16 @@
-//! Judges registers that real clients wrote and read while their servers were cut off, killed and
-//! paused. Nothing is known but what the clients saw, and when.
+//! Checks registers that real clients wrote and read while their servers were partitioned, killed
+//! and paused. The only input is what the clients saw, and when.
 //!
-//! A register is a znode that exists for the whole history; its version counts its writes, and no
-//! value is written twice. Registers that one multi may change form a group. Four rules:
-//! - writes are linearizable, group by group (`linear`), and so are reads if that is promised;
-//! - zxids follow the clock: if a write is answered before another is sent, it has the lower zxid;
+//! A register is a znode that exists for the whole history. Its version counts its writes, and no
+//! value is written twice. Registers that one multi may change form a group. There are four rules:
+//! - writes are linearizable, group by group (`linear`), and so are reads if the server guarantees
+//!   that;
+//! - zxids follow real time: a write that completes before another is sent has the lower zxid;
 //! - a session never sees an older state than it has seen or written (`sessions`);
-//! - an event of a watch comes before the first reply that shows the change (`sessions`).
+//! - a watch event arrives before the first reply that shows the change (`sessions`).
 //!
-//! A write without a reply may have taken effect at any time after it was sent, or never. If some
-//! client read its value, it did take effect, before that read was answered.
+//! A write without a reply may have taken effect at any time after it was sent, or never. If a
+//! client read its value, the write took effect before that read completed.
 
 mod model;
 mod order;
@@ -35,10 +36,10 @@ pub enum Asked {
         register: usize,
         /// Whether the read sets a one-shot watch on the register.
         watches: bool,
-        /// Whether the read must show every write that was answered before it was sent.
+        /// Whether the read must show every write that completed before the read was sent.
         is_linearizable: bool,
     },
-    /// A sync, or another request whose reply tells nothing but a zxid.
+    /// A sync, or another request whose reply carries only a zxid.
     Sync,
 }
 
@@ -49,16 +50,16 @@ pub enum Answer {
     Unknown,
     /// The writes took effect; these are the versions of the registers after each.
     Written(Vec<i32>),
-    /// The write with this index expected another version than the register had, so none took
-    /// effect.
+    /// The write with this index expected a different version than the register had, so no write
+    /// took effect.
     BadVersion(usize),
-    /// The state of the register, and the zxid of the write that left it (`mzxid`).
+    /// The state of the register, and the zxid of its last write (`mzxid`).
     Read(Shown, i64),
-    /// A reply without content, as to a sync.
+    /// A reply without content, such as the reply to a sync.
     Empty,
 }
 
-/// A request with its reply. Times are of one clock for all clients, in any unit.
+/// A request with its reply. All clients use the same clock, in any unit.
 #[derive(Clone, Debug)]
 pub struct Operation {
     /// The index of the group of registers that the request is about.
@@ -67,20 +68,20 @@ pub struct Operation {
     pub asked: Asked,
     /// The time just before the client sent the request.
     pub invoked: u64,
-    /// The time at which the reply had come; it has no meaning if there was none.
+    /// The time at which the reply had arrived; meaningless if there was no reply.
     pub returned: u64,
-    /// The reply, or that there was none.
+    /// The reply, or its absence.
     pub answer: Answer,
     /// The zxid in the header of the reply.
     pub zxid: i64,
 }
 
-/// What a client received.
+/// A reply or event that a client received.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Heard {
     /// The reply to the operation with this index.
     Reply(usize),
-    /// An event: the register with this group and index there has changed.
+    /// A watch event: the register with this group and this index in the group has changed.
     Event(usize, usize),
 }
 
@@ -89,9 +90,8 @@ pub enum Heard {
 pub struct Session {
     /// The operations, in the order in which they were sent.
     pub operations: Vec<Operation>,
-    /// Replies and events in the order in which they came, on all connections of the session. A
-    /// client that reconnects sets its watches again before it sends anything else, so no event is
-    /// lost.
+    /// Replies and events in order of arrival, on all connections of the session. A client that
+    /// reconnects sets its watches again before it sends anything else, so no event is lost.
     pub heard: Vec<Heard>,
 }
 
@@ -104,10 +104,10 @@ pub struct Registers {
     pub sessions: Vec<Session>,
 }
 
-/// Counts of what a history held. A verdict on a history without, say, lost writes says nothing
-/// about them.
+/// Coverage counters of a history. For example, a history without lost writes proves nothing about
+/// lost writes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[allow(missing_docs)] // counts of what their names say
+#[allow(missing_docs)] // the field names are self-explanatory
 pub struct Held {
     /// All requests but syncs.
     pub operations: usize,
@@ -118,7 +118,7 @@ pub struct Held {
     pub linearizable_reads: usize,
     /// Writes whose clients got no reply.
     pub unknown: usize,
-    /// Writes without a reply that some client read, so that they did take effect.
+    /// Writes without a reply whose value a client read, which proves that they took effect.
     pub seen: usize,
     pub events: usize,
 }
@@ -126,23 +126,24 @@ pub struct Held {
 /// Which reads must be linearizable. The others may show an older state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reads {
-    /// Those with `is_linearizable`.
+    /// Only reads with `is_linearizable`.
     Marked,
-    /// All reads, for servers that are configured so.
+    /// All reads, for servers that are configured for linearizable reads.
     All,
 }
 
-/// After this many configurations the search for an order gives up on a group, which bounds its
-/// time and memory.
+/// The search for an order of a group stops after this many configurations, which bounds its time
+/// and memory.
 const CONFIGURATIONS_MAX: usize = 1_000_000;
 /// Replaces all values that no client read. Writes that differ only in such a value are then equal
 /// for the search, which makes it much shorter.
 const UNSEEN: u64 = u64::MAX;
 
-/// Judges everything that the clients saw.
+/// Checks everything that the clients saw.
 ///
 /// # Errors
-/// The first violation. Its rule is `registers.search` if the search for an order gave up.
+/// The first violation. Its rule is `registers.search` if the search for an order reached its
+/// limit.
 pub fn judge_registers(registers: &Registers, reads: Reads) -> Result<Held, Violation> {
     let mut held = Held::default();
     let writes = order::Writes::of(registers)?;
@@ -234,7 +235,8 @@ fn call(
     Some(Call { action, invoked: operation.invoked, returned })
 }
 
-/// What reads reveal of a write without a reply: its versions, and by when it had taken effect.
+/// Infers from reads the versions of a write without a reply, and the time by which it had taken
+/// effect.
 fn unknown(writes: &[Write], seen: &FirstReads) -> (Action, Option<u64>) {
     let read = |write: &Write| write.value.and_then(|value| seen.get(&value));
     let versions = writes.iter().map(|write| read(write).map(|(version, _)| *version)).collect();

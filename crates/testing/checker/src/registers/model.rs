@@ -8,8 +8,8 @@ use crate::linear::Sequential;
 pub struct Write {
     /// The index of the register in its group.
     pub register: usize,
-    /// The version that the register must have, or else the write is refused; `None` if any will
-    /// do.
+    /// The version that the register must have, or else the write is refused; `None` matches any
+    /// version.
     pub version: Option<i32>,
     /// The new value, which no other write has. With `None` the write only checks the version.
     pub value: Option<u64>,

@@ -1,19 +1,19 @@
-//! Compares the zxids of writes with the clock, with the versions, and with what clients read.
+//! Checks the zxids of writes against real time, the versions, and the values that clients read.
 
 use super::{Answer, Asked, Operation, Registers, Shown};
 use crate::record::Violation;
 use std::collections::BTreeMap;
 
-/// A register, by the index of its group and its own index there.
+/// A register, identified by the index of its group and its index in that group.
 pub(super) type Register = (usize, usize);
 
-/// What the replies reveal of the writes.
+/// The information about writes that the replies contain.
 #[derive(Debug, Default)]
 pub(super) struct Writes {
-    /// For each register, the state after every write that was answered or read, by the write's
+    /// For each register, the state after every write that was acknowledged or read, by the write's
     /// zxid.
     known: BTreeMap<Register, BTreeMap<i64, Shown>>,
-    /// For each answered write: when it was sent, when it was answered, and its zxid.
+    /// For each acknowledged write: when it was sent, when its reply arrived, and its zxid.
     answered: Vec<(u64, u64, i64)>,
 }
 
@@ -79,7 +79,8 @@ impl Writes {
         left.into_iter().try_for_each(|(register, shown)| self.learn(register, zxid, shown))
     }
 
-    /// Notes the state that the write with this zxid left, which must agree with what is known.
+    /// Records the state after the write with this zxid. It must match any state already recorded
+    /// for that zxid.
     fn learn(&mut self, register: Register, zxid: i64, shown: Shown) -> Result<(), Violation> {
         let known = *self.known.entry(register).or_default().entry(zxid).or_insert(shown);
         if known == shown {
@@ -89,7 +90,7 @@ impl Writes {
         Err(Violation::new("registers.agreement", what))
     }
 
-    /// Checks that the versions of each register rise with the zxids.
+    /// Checks that the versions of each register increase with the zxids.
     fn check_versions(&self) -> Result<(), Violation> {
         for (register, known) in &self.known {
             let falls =

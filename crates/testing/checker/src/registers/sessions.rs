@@ -1,13 +1,12 @@
-//! Checks what one session saw: never an older state than before, and every event of a watch before
-//! the first reply that shows the change.
+//! Checks the view of one session: it never sees an older state than before, and every watch event
+//! arrives before the first reply that shows the change.
 
 use super::order::{Register, Writes};
 use super::{Answer, Asked, Heard, Operation, Session};
 use crate::record::Violation;
 use std::collections::BTreeMap;
 
-/// Checks a session's replies and events in the order in which they came. Returns how many events
-/// there were.
+/// Checks a session's replies and events in order of arrival. Returns the number of events.
 pub(super) fn check(number: usize, session: &Session, writes: &Writes) -> Result<usize, Violation> {
     let mut seen =
         Seen { last: 0, next: 0, armed: BTreeMap::new(), notified: BTreeMap::new(), events: 0 };
@@ -28,13 +27,13 @@ pub(super) fn check(number: usize, session: &Session, writes: &Writes) -> Result
 struct Seen {
     /// The highest zxid of a reply so far.
     last: i64,
-    /// The index of the first operation that may still be answered. Those before it were answered,
-    /// or lost with their connection.
+    /// The index of the first operation that may still get a reply. Earlier operations got one, or
+    /// were lost with their connection.
     next: usize,
-    /// Watches that wait for a change, with the zxid of the read that set them: the event must come
-    /// for the first change after that.
+    /// Pending watches, with the zxid of the read that set them. The first change after that zxid
+    /// must trigger the event.
     armed: BTreeMap<Register, i64>,
-    /// Registers whose watch has reported a change, until they are read again. The read must show a
+    /// Registers whose watch has fired and that have not been read since. The next read must show a
     /// write after this zxid.
     notified: BTreeMap<Register, i64>,
     events: usize,
@@ -72,8 +71,8 @@ impl Seen {
         Ok(())
     }
 
-    /// Checks that a read shows a state no older than what the session has seen, and no newer than
-    /// the zxid of its reply.
+    /// Checks that a read shows a state no older than the session has already seen, and no newer
+    /// than the zxid of its reply.
     fn read(
         &mut self,
         register: Register,
@@ -100,7 +99,7 @@ impl Seen {
         }
     }
 
-    /// Checks that a reply with this zxid does not overtake the event of a watch.
+    /// Checks that a reply with this zxid does not overtake a watch event.
     fn check_watches(&self, zxid: i64, writes: &Writes) -> Result<(), Violation> {
         for (register, since) in &self.armed {
             if let Some(change) = writes.first_between(*register, *since, zxid) {

@@ -1,5 +1,5 @@
-//! Made-up histories: correct ones must pass, and a single wrong reply among thousands must be
-//! found.
+//! Synthetic histories: correct histories must pass, and a single wrong reply among thousands must
+//! be detected.
 
 use super::{
     Answer, Asked, Heard, Held, Operation, Reads, Registers, Session, Shown, Write, judge_registers,
@@ -7,7 +7,7 @@ use super::{
 use base::Rng;
 use std::collections::BTreeMap;
 
-/// The number of groups in a made-up history.
+/// The number of groups in a synthetic history.
 const GROUPS: usize = 6;
 /// The number of registers in a group.
 const SIZE: usize = 2;
@@ -43,7 +43,7 @@ impl World {
         }
     }
 
-    /// Makes a history of `calls` requests, in which one in `lost` writes gets no reply.
+    /// Generates a history of `calls` requests, in which one in `lost` writes gets no reply.
     fn run(mut self, calls: usize, lost: u64) -> Registers {
         for _ in 0..calls {
             self.now += 10;
@@ -144,7 +144,7 @@ fn a_hundred_thousand_calls_with_lost_ones_are_linearizable() {
     assert!(unknown > seen, "{held:?}");
 }
 
-/// Each history gets one reply that no correct server can have given.
+/// Each history gets one reply that no correct server could have sent.
 #[test]
 fn one_wrong_reply_among_thousands_is_found() {
     let mut found: BTreeMap<&str, usize> = BTreeMap::new();
@@ -162,7 +162,7 @@ fn one_wrong_reply_among_thousands_is_found() {
     }
 }
 
-/// Changes the reply to a random operation, and says how.
+/// Changes the reply to a random operation, and returns a description of the change.
 fn change(history: &mut Registers, rng: &mut Rng) -> &'static str {
     loop {
         let session = rng.below(SESSIONS as u64) as usize;
@@ -300,7 +300,8 @@ fn a_lost_write_that_was_read_must_fit_into_the_order() {
 
 #[test]
 fn an_acknowledged_write_is_not_lost() {
-    // The read is sent after all replies, so it must show the second write if there is one.
+    // The read is sent after all replies have arrived, so it must show the second write if there is
+    // one.
     let mut last = read(1, 1, 10, (6, 7), 12);
     if let Asked::Read { is_linearizable, .. } = &mut last.asked {
         *is_linearizable = true;

@@ -8,7 +8,7 @@ use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
-/// A pooler that ends when it is dropped.
+/// A connection pooler that stops when it is dropped.
 #[derive(Debug)]
 pub struct Bouncer {
     process: Child,
@@ -16,14 +16,14 @@ pub struct Bouncer {
 }
 
 impl Bouncer {
-    /// Offers the database `postgres` of a server at a port of loopback.
+    /// Serves the database `postgres` of `server` on a loopback port.
     ///
     /// # Errors
-    /// If it is not installed, or does not listen in time.
+    /// If PgBouncer is not installed, or does not listen in time.
     pub fn start(server: &Server, port: u16) -> Result<Bouncer> {
         let directory = directory()?;
         let (program, file) = (directory.path().join("pgbouncer"), directory.path().join("ini"));
-        // It refuses to run as root, and its user cannot enter root's cache.
+        // PgBouncer refuses to run as root, and the `postgres` user cannot read root's cache.
         let installed = crate::cache()?.join("pgbouncer/usr/sbin/pgbouncer");
         fs::copy(installed, &program).context("PgBouncer is not installed")?;
         let settings = format!(

@@ -6,10 +6,10 @@ use anyhow::{Result, ensure};
 use std::os::unix::fs::chown;
 
 impl Server {
-    /// Starts a standby of this PostgreSQL server, with these settings, at a port of loopback.
+    /// Starts a standby of this PostgreSQL server, with these settings, on a loopback port.
     ///
     /// # Errors
-    /// If the copy fails, or does not start.
+    /// If the base backup fails, or the standby does not start.
     pub fn standby(&self, port: u16, settings: &[&str]) -> Result<Server> {
         let directory = directory()?;
         if let Some((user, group)) = postgres_user()? {
@@ -36,16 +36,16 @@ impl Server {
         Ok(standby)
     }
 
-    /// Makes this standby a primary.
+    /// Promotes this standby to primary.
     ///
     /// # Errors
-    /// If it is none.
+    /// If the server is not a standby.
     pub fn promote(&self) -> Result<()> {
         ensure!(self.run("SELECT pg_promote()")? == "t", "the promotion did not end");
         Ok(())
     }
 
-    /// The port of loopback from [`Server::listen_at`].
+    /// The loopback port from [`Server::listen_at`].
     #[must_use]
     pub fn port(&self) -> u16 {
         self.port

@@ -1,9 +1,10 @@
-//! The steps of the gate and of the full tier. Those that fail fastest come first.
+//! The steps of the gate and of the full tier. The steps that fail fastest run first.
 //!
-//! The compiler takes most of the time, so the gate generates code once, for `cargo test`. Servers,
-//! clients and simulators run from that build, with its assertions and overflow checks. A step that
-//! needs another profile or other features belongs to the full tier. Commands name the whole
-//! workspace: for a single package cargo chooses other features, and builds its dependencies again.
+//! Compilation takes most of the time, so the gate generates code only once, for `cargo test`.
+//! Servers, clients and simulators run from that build, with its assertions and overflow checks. A
+//! step that needs another profile or other features belongs to the full tier. Commands name the
+//! whole workspace, because for a single package cargo selects different features and rebuilds the
+//! dependencies.
 
 use crate::{mutants, tree};
 use anyhow::Result;
@@ -13,7 +14,7 @@ use std::path::PathBuf;
 /// One check.
 pub(super) struct Step {
     pub(super) name: String,
-    /// What the shell runs.
+    /// The shell command.
     pub(super) line: String,
     pub(super) tier: Tier,
     /// The build that `QUORATE_BIN` names, if the step runs the binary.
@@ -39,15 +40,15 @@ pub(super) enum Binary {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Group {
     /// Clients and tools of other projects. They mostly wait: for processes to start, for sessions
-    /// to expire, and for servers to return.
+    /// to expire, and for servers to restart.
     Clients,
-    /// Runs of kazoo's tests, which mostly wait too. Some allow 200 ms for several writes, and miss
-    /// that while JVMs start.
+    /// Runs of kazoo's tests, which also mostly wait. Some allow 200 ms for several writes, and
+    /// time out if JVMs are starting at the same time.
     Kazoo,
 }
 
 impl Step {
-    /// Whether the step has this name. A `*` at its end stands for any text.
+    /// Whether the step has this name. A trailing `*` in `name` matches any text.
     pub(super) fn matches(&self, name: &str) -> bool {
         name.strip_suffix('*').map_or(self.name == name, |start| self.name.starts_with(start))
     }
@@ -81,7 +82,7 @@ pub(super) fn install(tier: Tier) -> Step {
     step("install", if tier == Tier::Full { ".ci/install --full" } else { ".ci/install" })
 }
 
-/// All steps. `commit` is a number that differs between commits, and chooses seeds.
+/// All steps. `commit` is a number that differs between commits and selects the seeds.
 pub(super) fn all(commit: u64) -> Result<Vec<Step>> {
     let full = full(commit)?.into_iter().map(|step| Step { tier: Tier::Full, ..step });
     Ok(gate(commit).into_iter().chain(full).collect())
@@ -125,13 +126,15 @@ fn full(commit: u64) -> Result<Vec<Step>> {
         step("new-properties", format!("PROPTEST_RNG_SEED={commit} {properties}")).on(Binary::Test),
     );
     steps.extend(release().map(|step| step.on(Binary::Release)));
-    // Building one of the binary's tests builds the binary, and only what the feature changes.
+    // Building one test of the binary also builds the binary, and recompiles only the crates that
+    // the feature affects.
     let kerberos = format!(
         "{TESTS} --quiet --features quorate/kerberos --test serve --no-run && interop/kerberos/clients '{} serve {{cfg}}'",
         Binary::Test.path().display()
     );
     steps.extend([
-        // It replaces the release binary by one with symbols, so it follows the steps that run that.
+        // Replaces the release binary with one that has symbols, so it must follow the steps that
+        // run the release binary.
         step("package", "packaging/test"),
         step("counts", "cargo xtask counts"),
         step("installed", "interop/deployment/install"),
@@ -167,7 +170,7 @@ fn release() -> impl Iterator<Item = Step> {
 struct Simulation {
     name: &'static str,
     command: &'static str,
-    /// How many seeds it must pass. They start at 0, so that none can be left out.
+    /// The number of seeds that it must pass. Seeds start at 0, so that none can be skipped.
     seeds: u64,
 }
 
@@ -178,7 +181,7 @@ impl Simulation {
         border(commit % PARTS)..border(commit % PARTS + 1)
     }
 
-    /// Seeds beyond the fixed ones, which no other commit is likely to get.
+    /// Seeds beyond the fixed range, which no other commit is likely to get.
     fn new_seeds(&self, commit: u64) -> Range<u64> {
         let first = (commit + 1) * self.seeds;
         first..first + self.seeds / PARTS
@@ -211,7 +214,7 @@ const SIMULATIONS: [Simulation; 14] = [
     Simulation { name: "gossip", command: SWARM, seeds: 1300 },
 ];
 
-/// The gossip simulator, which is a program of its own.
+/// The gossip simulator, which is a separate program.
 const SWARM: &str = "swarm";
 
 fn clients() -> impl Iterator<Item = Step> {
@@ -244,7 +247,7 @@ fn kazoo() -> impl Iterator<Item = Step> {
     .into_iter()
 }
 
-/// The argument by which a script learns how to start a server.
+/// The argument that gives a script the command for starting a server.
 fn serve(flags: &str) -> String {
     format!("\"$QUORATE_BIN serve {flags}{{cfg}}\"")
 }
@@ -256,7 +259,7 @@ fn step(name: impl Into<String>, line: impl Into<String>) -> Step {
 /// The test command of the README.
 const TESTS: &str = "cargo test --workspace";
 
-/// Into how many samples a range of seeds is divided.
+/// The number of samples into which a range of seeds is divided.
 const PARTS: u64 = 4;
 
 /// The size limit of the release binary.

@@ -1,5 +1,5 @@
-//! The licences of all crates that are in the binary, with their texts as the crates carry them.
-//! Equal texts stand once.
+//! The licences of all crates that are linked into the binary, with the texts that the crates ship.
+//! Identical texts appear only once.
 
 use anyhow::{Context, Result};
 use serde_json::Value;
@@ -35,7 +35,7 @@ pub(super) fn text() -> Result<String> {
     Ok(all)
 }
 
-/// The packages from elsewhere that the binary is linked with, in the order of their names.
+/// The third-party packages that the binary is linked with, sorted by name.
 fn in_binary(metadata: &Value) -> Option<Vec<&Value>> {
     let nodes = metadata["resolve"]["nodes"].as_array()?;
     let packages = metadata["packages"].as_array()?;

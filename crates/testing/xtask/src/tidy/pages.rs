@@ -1,10 +1,11 @@
-//! Checks the pages: lines of prose must be short enough, and links must lead to files that exist.
+//! Checks the Markdown pages: prose lines must not be too long, and links must point to existing
+//! files.
 
 use crate::tree;
 use anyhow::Result;
 use std::path::Path;
 
-/// Reports what is wrong with the project's pages.
+/// Reports problems in the project's pages.
 pub(super) fn check(complaints: &mut Vec<String>) -> Result<()> {
     for path in tree::files(Path::new("."), ".md")? {
         let page = page(&path, &tree::text(&path)?);
@@ -35,15 +36,14 @@ fn page(path: &Path, text: &str) -> Vec<String> {
     complaints
 }
 
-/// Whether a line may be longer: rows of tables cannot be wrapped, nor a line with a single link.
+/// Whether a line may exceed the limit. Table rows and lines with a single link cannot be wrapped.
 fn may_be_wide(line: &str) -> bool {
     let text = line.trim().trim_start_matches("- ").trim_end_matches(['.', ',', ';']);
     let is_link = text.starts_with('[') && text.ends_with(')') && text.matches("](").count() == 1;
     text.starts_with('|') || is_link || !text.contains(' ')
 }
 
-/// The files to which a line links. Web addresses, links within the page and quoted code do not
-/// count.
+/// The files to which a line links. URLs, anchors within the page and inline code are ignored.
 fn linked_files(line: &str) -> impl Iterator<Item = &str> {
     let prose = line.split('`').step_by(2);
     let targets = prose.flat_map(|text| text.split("](").skip(1));
@@ -52,7 +52,7 @@ fn linked_files(line: &str) -> impl Iterator<Item = &str> {
     files.filter_map(|target| target.split('#').next()).filter(|file| !file.is_empty())
 }
 
-/// The longest line of prose.
+/// The maximum length of a prose line.
 const COLUMNS_MAX: usize = 100;
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! An ensemble, servers of the API, and a service that notes its calls.
+//! The test fixture: an ensemble, API servers, and a service that records its calls.
 
 use crate::{Allowed, Calls, Limits, Policy, Secrets, Service, routes};
 use axum::Router;
@@ -26,7 +26,7 @@ pub(super) struct Fixture {
 #[derive(Default)]
 pub(super) struct Shop {
     told: Mutex<Vec<String>>,
-    /// It fails all calls whose body has the word `fragile`.
+    /// While set, the service fails all calls whose body contains the word `fragile`.
     pub(super) is_broken: AtomicBool,
 }
 
@@ -51,7 +51,7 @@ fn port() -> Port {
     }
 }
 
-/// Notes the action, the step, the body and two headers. Words in the body make it fail.
+/// Records the action, the step, the body and two headers. Keywords in the body make the call fail.
 async fn serve(
     State(shop): State<Arc<Shop>>,
     headers: HeaderMap,
@@ -113,7 +113,7 @@ impl Fixture {
         json!({ "name": name, "try": request(body), "confirm": request(""), "cancel": request("") })
     }
 
-    /// The calls since the last time.
+    /// The calls that the service has received since this was last called.
     pub(super) fn told(&self) -> Vec<String> {
         std::mem::take(&mut *self.shop.told.lock().unwrap())
     }
@@ -129,7 +129,7 @@ impl Fixture {
         Client::connect(self.ensemble.address()).await.unwrap()
     }
 
-    /// Ends the sessions of all servers, and waits until they have new ones.
+    /// Expires the sessions of all servers, and waits until they have new ones.
     pub(super) async fn expire_sessions(&self) {
         let live = async || self.client().await.children("/quorate/tx/live").await.unwrap();
         let before = live().await;
@@ -154,7 +154,8 @@ impl Server {
         self.ask("GET", path, "").await
     }
 
-    /// Also checks that the OpenAPI description has the status for this route.
+    /// Sends a request, and checks that the OpenAPI description lists the response status for this
+    /// route.
     pub(super) async fn ask(&self, method: &str, path: &str, body: &str) -> (u16, Value) {
         let (url, time) = (format!("http://{}{path}", self.address), Duration::from_secs(40));
         let call = Call { url: &url, method, headers: &[], body, time };

@@ -1,4 +1,4 @@
-//! Outcomes and keys at several servers.
+//! Outcomes and idempotency keys across several servers.
 
 use super::fixture::{Fixture, soon};
 use crate::Limits;
@@ -78,7 +78,7 @@ async fn keys_are_limited_and_expire() {
         assert!(name <= 256, "there is no limit");
     }
     assert_eq!(server.begin_with(&key(0)).await, oldest, "a full table forgets nothing");
-    // The session must survive, so the time passes in steps.
+    // Advance the clock in small steps, so that the session survives.
     let has_expired = async || {
         fixture.ensemble.skip(Duration::from_secs(3)).unwrap();
         server.post(BEGIN, &key(0)).await.1["repeated"].is_null()

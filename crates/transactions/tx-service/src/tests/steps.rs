@@ -140,7 +140,7 @@ async fn a_step_has_its_own_timeout_and_retries() {
     server.step(&order, &slow).await;
     server.end(&order, "abort").await;
     fixture.wait_for_call("cancel slow").await;
-    // The server would have called it four times by now.
+    // Without `retry_interval`, the server would call the step four times during this pause.
     tokio::time::sleep(Duration::from_millis(500)).await;
     assert_eq!(fixture.told(), ["try slow \"\"", "cancel slow \"refuse\""]);
 }
@@ -169,7 +169,7 @@ async fn the_manuals_step_sends_its_secret_and_stores_none() {
     (step["name"], step["headers"]) = (json!("thief"), json!({ "X-A": { "secret": "other" } }));
     assert_eq!(server.step(&order, &step).await, 403);
 
-    // The service repeats the header in its error, which the ensemble keeps.
+    // The service echoes the header in its error, which the ensemble stores.
     server.end(&order, "commit").await;
     soon("it is stuck", async || server.stuck().await["error"].to_string().contains("[hidden]"))
         .await;
