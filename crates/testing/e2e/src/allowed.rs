@@ -1,6 +1,6 @@
 //! The differences between servers that a comparison accepts, each with its reason.
 //!
-//! A rule rewrites lines of a transcript so that both forms read the same. It applies only to the
+//! A rule rewrites lines of a transcript so that both forms become equal. It applies only to the
 //! pairs of servers that it names, and only where two transcripts differ. Everything else is
 //! compared as it is.
 
@@ -9,7 +9,7 @@ use crate::servers::Kind;
 /// A rule that accepts one difference.
 #[derive(Debug)]
 pub struct Allowed {
-    /// How the servers differ, and why that is no error.
+    /// How the servers differ, and why the difference is acceptable.
     pub reason: &'static str,
     /// Whether the rule applies to this pair of servers.
     applies: fn(&Kind, &Kind) -> bool,
@@ -51,7 +51,7 @@ fn ours_and_theirs(left: &Kind, right: &Kind) -> bool {
     left.is_ours() != right.is_ours()
 }
 
-/// Sorts the entries of an access list in a line by their text.
+/// Sorts the entries of an ACL in a line by their text.
 fn with_sorted_acl(line: &str) -> String {
     const START: &str = "acl[";
     let Some((before, rest)) = line.split_once(START) else { return line.to_owned() };
@@ -61,8 +61,8 @@ fn with_sorted_acl(line: &str) -> String {
     format!("{before}{START}{}\"]{after}", entries.join("\", \""))
 }
 
-/// Replaces each character beyond Unicode's first plane by two replacement characters, which is
-/// what remains of Java's two surrogates.
+/// Replaces each character outside the Basic Multilingual Plane with two replacement characters,
+/// which is how Java's two surrogates decode.
 fn without_planes(line: &str) -> String {
     let mut text = String::with_capacity(line.len());
     for c in line.chars() {
@@ -84,7 +84,7 @@ pub fn rules(left: &Kind, right: &Kind) -> Vec<&'static Allowed> {
     ALLOWED.iter().filter(|rule| (rule.applies)(left, right)).collect()
 }
 
-/// Whether two lines are equal, or differ only in what the rules accept.
+/// Whether two lines are equal, or differ only in ways that the rules accept.
 #[must_use]
 pub fn same(left: &str, right: &str, rules: &[&Allowed]) -> bool {
     if left == right {

@@ -1,8 +1,8 @@
-//! A bank in PostgreSQL and MariaDB whose tellers move money between both, while tellers, databases and
-//! members of the ensemble are killed and stand still.
+//! A bank workload: tellers transfer money between PostgreSQL and MariaDB while tellers, databases
+//! and ensemble members are killed and paused.
 //!
-//! Each transfer notes its name in both databases, with the money. So the databases say what has
-//! happened, and every answer that a teller was given can be held against them.
+//! Each transfer also inserts its name into both databases. The databases therefore record which
+//! transfers committed, and every outcome reported to a teller can be checked against them.
 
 mod front;
 
@@ -27,31 +27,31 @@ use std::time::{Duration, Instant};
 use test_env::databases::{Kind as Software, Server};
 use tokio::runtime::Runtime;
 
-/// What has happened in all.
+/// The totals of a run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Report {
-    /// Transfers whose tellers were told that they have committed.
+    /// Transfers reported to their tellers as committed.
     pub committed: usize,
-    /// Those that were rolled back.
+    /// Transfers that were rolled back.
     pub aborted: usize,
-    /// Those whose tellers got no answer, or were told that nobody knows it yet.
+    /// Transfers whose tellers got no response, or an unknown outcome.
     pub unanswered: usize,
-    /// Processes that were killed or stood still.
+    /// The number of times a process was killed or paused.
     pub faults: usize,
-    /// How long something was in doubt after the last fault.
+    /// How long transactions stayed in doubt after the last fault.
     pub recovery: Duration,
 }
 
-/// What moves the money.
+/// The client program that performs the transfers.
 #[derive(Clone, Copy, Debug)]
 pub enum Tellers<'a> {
-    /// This program, which calls [`tell`].
+    /// The program at this path, which calls [`run_teller`].
     Rust(&'a Path),
-    /// The Python client, through two servers of the API and PgBouncer. PostgreSQL fails over too.
+    /// The Python client, through two API servers and PgBouncer. PostgreSQL also fails over.
     Python,
 }
 
-/// What a teller says of a transfer.
+/// The status of a transfer, as printed by a teller.
 struct Told {
     transfer: String,
     outcome: String,
@@ -63,17 +63,17 @@ struct Bank {
     mariadb: Server,
     ensemble: Ensemble,
     tellers: Vec<Child>,
-    /// The program of Rust tellers, or what Python tellers need.
+    /// The Rust teller program. Python tellers use `front` instead.
     program: std::path::PathBuf,
     front: Option<Front>,
     told: Sender<Told>,
     hired: usize,
 }
 
-/// Runs a bank for this time.
+/// Runs the bank workload for `time`.
 ///
 /// # Errors
-/// If money is lost or made, an answer was wrong, or something stays in doubt.
+/// If money is lost or created, a reported outcome was wrong, or a transaction stays in doubt.
 pub fn run(tellers: Tellers<'_>, time: Duration, seed: u64) -> Result<Report> {
     let mut rng = Rng::new(seed);
     let (told, answers) = channel();
@@ -90,7 +90,7 @@ pub fn run(tellers: Tellers<'_>, time: Duration, seed: u64) -> Result<Report> {
         faults += 1;
     }
     bank.tellers.iter().try_for_each(|teller| signal(teller, Signal::CONT))?;
-    // They get some time to work without faults: all of that must succeed in the end.
+    // Let the tellers run without faults for a while: all of that work must eventually succeed.
     thread::sleep(Duration::from_secs(1));
     let calm = Instant::now();
     for mut teller in std::mem::take(&mut bank.tellers) {
@@ -100,7 +100,7 @@ pub fn run(tellers: Tellers<'_>, time: Duration, seed: u64) -> Result<Report> {
     let recovered =
         bank.front.as_ref().map_or_else(|| bank.recover(), |front| front.recover(RECOVERY_MAX));
     let recovery = calm.elapsed();
-    // What the databases have says more than a transaction that is left.
+    // Check the databases first: an inconsistency says more than a leftover transaction.
     let report = bank.judge(&answers)?;
     recovered?;
     Ok(Report { faults, recovery, ..report })
@@ -167,8 +167,8 @@ impl Bank {
         Ok(teller)
     }
 
-    /// One process is killed, or stands still for a while. It is back when this returns, but for
-    /// tellers: a paused one goes on at the next fault that meets it.
+    /// Kills or briefly pauses one process. The process is running again when this returns, except
+    /// for a paused teller, which stays paused until a later fault resumes or replaces it.
     fn strike(&mut self, rng: &mut Rng) -> Result<()> {
         let teller = rng.below(TELLERS as u64) as usize;
         let member = rng.below(3) as usize;
@@ -208,7 +208,7 @@ impl Bank {
         Ok(())
     }
 
-    /// Has one more process finish what the tellers have left.
+    /// Starts one more coordinator to resolve the transactions that the tellers left behind.
     fn recover(&self) -> Result<()> {
         let begun = Instant::now();
         Runtime::new()?.block_on(async {
@@ -234,7 +234,7 @@ impl Bank {
         })
     }
 
-    /// Holds the answers against the databases.
+    /// Checks the reported outcomes against the databases.
     fn judge(self, answers: &Receiver<Told>) -> Result<Report> {
         let list = |text: String| text.lines().map(str::to_owned).collect::<BTreeSet<_>>();
         let here = list(self.postgres.run("SELECT name FROM transfers")?);
@@ -245,7 +245,7 @@ impl Bank {
         let here_sum: i64 = self.postgres.run(sum)?.parse()?;
         let there_sum: i64 = self.mariadb.run(&format!("USE bank; {sum}"))?.parse()?;
         ensure!(here_sum + there_sum == 2 * 1_000 * ACCOUNTS, "{here_sum} + {there_sum}");
-        drop(self); // and with it the last sender
+        drop(self); // also drops the last sender
         let mut report = Report::default();
         let mut begun = 0;
         for Told { transfer, outcome } in answers {
@@ -272,7 +272,7 @@ impl Bank {
     }
 }
 
-/// Moves money for ever, and prints what becomes of each transfer.
+/// Transfers money in an endless loop and prints the outcome of each transfer.
 ///
 /// # Errors
 /// If the databases cannot be set up.
@@ -302,7 +302,7 @@ pub async fn tell(number: u64, servers: &str, postgres: &str, mariadb: &str) -> 
             there.query_drop(note).await?;
             Ok::<_, anyhow::Error>(transfer.commit().await)
         };
-        // A database that stands still holds up its clients.
+        // A paused database blocks its clients.
         let outcome = match tokio::time::timeout(Duration::from_secs(20), work).await {
             Ok(Ok(Ok(_))) => "committed",
             Ok(Ok(Err(Error::Aborted(_)))) | Ok(Err(_)) => "aborted",
@@ -338,9 +338,9 @@ impl fmt::Display for Report {
 
 const ACCOUNTS: i64 = 20;
 const TELLERS: usize = 4;
-/// So that even a short run has each kind of fault of the servers.
+/// Ensures that even a short run includes each kind of server fault.
 const FAULTS_MIN: usize = 6;
-/// Others finish the transfers of a lost teller after this time.
+/// The session timeout, after which other tellers finish a dead teller's transfers.
 const SESSION: Duration = Duration::from_secs(4);
-/// After a session has ended, nothing may stay in doubt for longer than a sweep takes.
+/// Once a session has expired, no transaction may stay in doubt for longer than a sweep takes.
 const RECOVERY_MAX: Duration = Duration::from_secs(60);

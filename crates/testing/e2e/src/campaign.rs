@@ -1,10 +1,10 @@
-//! Compares two servers by many random programs.
+//! Compares two servers by running many random programs.
 //!
-//! The programs run one after the other on the same pair of servers, each from an empty tree. What
-//! a program leaves, the zxid and the counters of the root, is the same on both servers. If a
-//! program shows a difference, a fresh pair runs it alone. If the difference comes again, the
-//! program is shrunk. Otherwise it needs some of the programs that ran before it, and the report
-//! says so.
+//! The programs run one after the other on the same pair of servers, each starting from an empty
+//! tree. The state that a program leaves (the zxid and the root's counters) is the same on both
+//! servers. If a program shows a difference, it is rerun alone on a fresh pair. If the difference
+//! reproduces, the program is shrunk. Otherwise the difference depends on earlier programs, and the
+//! report says so.
 
 use crate::compare::{Divergence, Pair};
 use crate::coverage::Coverage;
@@ -22,15 +22,15 @@ use std::time::{Duration, Instant};
 pub struct Campaign {
     /// The reference, and the server under test.
     pub kinds: (Kind, Kind),
-    /// The seed of the first program. Each later program has the next number.
+    /// The seed of the first program. Later programs use consecutive seeds.
     pub seed: u64,
-    /// The number of requests after which the campaign ends, unless it finds a difference before.
+    /// The number of requests after which the campaign ends, unless it finds a difference first.
     pub requests: usize,
     /// Whether to look for the smallest program that shows a difference.
     pub shrink: bool,
 }
 
-/// What a campaign has done, so far or at its end.
+/// The progress or final result of a campaign.
 #[derive(Debug, Default)]
 pub struct Report {
     /// The number of requests that were sent to each server.
@@ -39,7 +39,7 @@ pub struct Report {
     pub programs: usize,
     /// The time since the campaign began.
     pub elapsed: Duration,
-    /// How often each operation, error and event came up.
+    /// How often each operation, error and event occurred.
     pub coverage: Coverage,
     /// The first difference, if there was one.
     pub failure: Option<Failure>,
@@ -48,16 +48,16 @@ pub struct Report {
 /// A program on which the servers differ.
 #[derive(Debug)]
 pub struct Failure {
-    /// The seed from which the program was made.
+    /// The seed from which the program was generated.
     pub seed: u64,
-    /// The name of the [`Profile`] that the servers had.
+    /// The name of the [`Profile`] that the servers ran with.
     pub profile: &'static str,
-    /// The program, shrunk if the campaign does that.
+    /// The program, shrunk if the campaign has shrinking enabled.
     pub program: Program,
     /// The first difference that the program shows.
     pub divergence: Divergence,
-    /// Whether a fresh pair of servers differs on this program. If not, the programs before it are
-    /// needed too.
+    /// Whether the difference reproduces on a fresh pair of servers. If not, it also depends on the
+    /// earlier programs.
     pub alone: bool,
 }
 
@@ -81,11 +81,11 @@ pub struct Profile {
     /// The name of the profile in reports and on the command line.
     pub name: &'static str,
     lines: &'static [&'static str],
-    /// How many of ten programs run with it.
+    /// How many out of ten programs use this profile.
     tenths: usize,
 }
 
-/// The first profile has quotas and nodes with a time to live, the second one reconfiguration.
+/// The first profile enables quotas and TTL znodes; the second enables reconfiguration.
 pub const PROFILES: &[Profile] = &[
     Profile {
         name: "extended",
@@ -95,7 +95,8 @@ pub const PROFILES: &[Profile] = &[
     Profile { name: "plain", lines: &["reconfigEnabled=true"], tenths: 3 },
 ];
 /// Lines of `zoo.cfg` that all profiles share. Session timeouts are much longer than a program, so
-/// that no session expires on one server only. Syncs are off, since no test here cuts the power.
+/// that no session expires on only one server. Fsync is off, since no test here simulates a power
+/// failure.
 const COMMON: &[&str] = &[
     "tickTime=2000",
     "minSessionTimeout=30000",
@@ -108,10 +109,10 @@ const COMMON: &[&str] = &[
 ];
 /// Servers look for empty containers once a day, so that none disappears while a program runs.
 const PROPERTIES: &[&str] = &["znode.container.checkIntervalMs=86400000"];
-/// A fresh pair of servers takes over after this many programs. If a difference needs several
-/// programs, a person has to look through no more than these.
+/// A fresh pair of servers is started after this many programs. This limits how many programs a
+/// developer must inspect when a difference depends on several.
 const PROGRAMS_PER_PAIR: usize = 400;
-/// The most attempts to shrink a program. Each runs on both servers.
+/// The maximum number of attempts to shrink a program. Each attempt runs on both servers.
 const SHRINK_ATTEMPTS: usize = 400;
 
 impl Profile {
@@ -234,8 +235,8 @@ impl Campaign {
     ) -> Result<Option<(Program, Divergence)>> {
         let mut program = program.clone();
         program.steps.truncate(divergence.step + 1);
-        // To go on with a pair that has shown a difference saves a start, but its servers may have
-        // different counters by then. If that misleads the search, the second one does without.
+        // Reusing a pair that has shown a difference saves a restart, but the servers' counters may
+        // have diverged. If that misleads the search, the second search does not reuse such pairs.
         for reuse in [Reuse::AsLongAsTheyRun, Reuse::AsLongAsTheyAgree] {
             let small = self.shrink_on_pairs(profile, &program, reuse)?;
             if let Some(divergence) = self.run_alone(profile, &small)? {
@@ -273,7 +274,7 @@ impl Campaign {
     }
 }
 
-/// How long the search for a small program goes on with one pair of servers.
+/// How long the shrinker keeps using one pair of servers.
 #[derive(Clone, Copy, Debug)]
 enum Reuse {
     AsLongAsTheyRun,

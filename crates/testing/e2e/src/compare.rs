@@ -12,7 +12,8 @@ use std::thread;
 /// Two servers that get the same requests, so that their trees and counters stay equal.
 #[derive(Debug)]
 pub struct Pair {
-    /// The server that is right by definition: ZooKeeper, except in tests of the comparison itself.
+    /// The server that is correct by definition: ZooKeeper, except in tests of the comparison
+    /// itself.
     pub reference: Server,
     /// The server under test.
     pub subject: Server,
@@ -84,7 +85,7 @@ fn first_divergence(
         return None;
     }
     let (a, b) = (left.failure.clone(), right.failure.clone());
-    // A server that cannot go on is reported, even if the other one cannot go on either.
+    // A server failure is reported even if the other server has failed too.
     let line = |failure: Option<String>| vec![failure.unwrap_or_else(|| "goes on".to_owned())];
     Some(Divergence { step: steps, reference: line(a), subject: line(b), complete })
 }
@@ -109,7 +110,7 @@ fn event_of(line: &str) -> Option<(&str, &str)> {
 
 /// How many equal lines a report shows before the first difference.
 const CONTEXT: usize = 4;
-/// How many lines of each server a report shows from the first difference on.
+/// How many lines per server a report shows, starting at the first difference.
 const SHOWN: usize = 12;
 
 impl fmt::Display for Divergence {

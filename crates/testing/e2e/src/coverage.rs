@@ -1,5 +1,5 @@
-//! Counts which operations, errors and events a run has reached, and says which every run must
-//! reach: that two servers agree on what never happened proves nothing.
+//! Counts the operations, errors and events that a run covered, and lists those that every run must
+//! cover. Agreement between two servers proves nothing about cases that never occurred.
 
 use crate::generate::Dialect;
 use crate::play::{Item, op_name};
@@ -9,14 +9,14 @@ use std::collections::BTreeMap;
 use std::fmt;
 use wire::{MultiHeader, OpCode};
 
-/// How often each thing came up in a run, by a name such as `op create` or `error -101`.
+/// How often each case occurred in a run, keyed by a name such as `op create` or `error -101`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Coverage {
     counts: BTreeMap<String, u64>,
 }
 
-/// What every long run must reach: operations, errors of requests and within multis, events, ways
-/// to watch, ways to connect, broken input, and ends of connections.
+/// The cases that every long run must cover: operations, errors of requests and within multis,
+/// events, kinds of watches, ways to connect, malformed input, and ways to disconnect.
 pub const REQUIRED: &[&str] = &[
     "op create",
     "op create2",
@@ -100,7 +100,7 @@ pub const REQUIRED: &[&str] = &[
     "closed",
 ];
 
-/// The error for a watch that does not exist. 3.8 looks for it among the watches of all clients, so
+/// The error for a watch that does not exist. ZooKeeper 3.8 searches the watches of all clients, so
 /// the error is rare there.
 const NOT_IN_38: &str = "error -121";
 
@@ -116,7 +116,7 @@ impl Coverage {
         }
     }
 
-    /// The names in [`REQUIRED`] that no program has reached.
+    /// The names in [`REQUIRED`] that no program has covered.
     #[must_use]
     pub fn missing(&self, dialect: Dialect) -> Vec<&'static str> {
         let required = |name: &&str| dialect == Dialect::Since39 || *name != NOT_IN_38;
@@ -124,7 +124,7 @@ impl Coverage {
         REQUIRED.iter().copied().filter(required).filter(unmet).collect()
     }
 
-    /// Counts what a step does.
+    /// Counts the actions of a step.
     pub fn step(&mut self, step: &Step) {
         match step {
             Step::Connect { hello, .. } => {
@@ -169,7 +169,7 @@ impl Coverage {
         }
     }
 
-    /// Counts what a client saw.
+    /// Counts an item that a client received.
     pub fn item(&mut self, item: &Item) {
         match item {
             Item::Hello(payload) => {

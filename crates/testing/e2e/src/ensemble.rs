@@ -1,12 +1,13 @@
-//! Ensembles of server processes: ours, the reference's, or some of each.
+//! Ensembles of server processes: Quorate, ZooKeeper, or a mix of both.
 //!
-//! A member is a directory, three ports, and the kind of server that runs on them, which may change
-//! while the member is down. Only a leader listens on its quorum port, so the ports show which
-//! member leads. Over Raft all members listen, so they are asked.
+//! A member consists of a directory, three ports, and the kind of server that runs on them. The
+//! kind may change while the member is down. Over ZAB only the leader listens on its quorum port,
+//! so the open ports identify the leader. Over Raft all members listen, so each is queried with
+//! `srvr`.
 //!
 //! Invariant: dropping an [`Ensemble`] kills its processes and removes its directory. If the thread
-//! panics, the members' logs are kept, and their ends are printed, which a test shows only if it
-//! fails.
+//! panics, the members' logs are kept and their last lines are printed. The test runner shows that
+//! output only if the test fails.
 
 mod files;
 mod lines;
@@ -34,7 +35,7 @@ use wire::quorum::PeerType;
 enum Process {
     Down,
     Running(Child),
-    /// The process was stopped by SIGSTOP. It keeps its connections, and is silent.
+    /// The process was stopped by SIGSTOP. Its connections stay open but silent.
     Paused(Child),
 }
 
@@ -44,7 +45,7 @@ struct Member {
     /// Whether ZooKeeper has ever run on the member's files.
     was_foreign: bool,
     role: PeerType,
-    /// The network namespace in which the member runs; `None` if it is that of the tests.
+    /// The network namespace in which the member runs, or `None` for that of the test process.
     space: Option<Space>,
     /// Lines that only this member has in its `zoo.cfg`.
     lines: Vec<String>,
@@ -54,13 +55,14 @@ struct Member {
     quorum_port: u16,
     election_port: u16,
     process: Process,
-    /// The members in its server lines, if they are not all.
+    /// The members listed in this member's server lines, or `None` for all.
     listed: Option<Vec<usize>>,
     /// Another build of our server, such as an earlier release.
     binary: Option<PathBuf>,
 }
 
-/// An ensemble. Its methods take members by their index; the number in `zoo.cfg` is one more.
+/// An ensemble. Its methods identify members by index; the server id in `zoo.cfg` is the index plus
+/// one.
 #[derive(Debug)]
 pub struct Ensemble {
     members: Vec<Member>,
@@ -68,12 +70,12 @@ pub struct Ensemble {
     directory: tempfile::TempDir,
 }
 
-/// How long an ensemble may take until it serves. JVMs on a busy machine are slow, and there must
-/// be an election.
+/// How long an ensemble may take to start serving. JVMs are slow on a busy machine, and an election
+/// is needed.
 pub const SERVE_TIME_MAX: Duration = Duration::from_secs(60);
-/// The most leaders that are stopped to make a certain member lead.
+/// The maximum number of leaders that are stopped to make a given member the leader.
 const HANDOVERS_MAX: usize = 10;
-/// The time between two checks whether a member serves or leads.
+/// The interval between checks whether a member serves or leads.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 impl Ensemble {
@@ -145,8 +147,8 @@ impl Ensemble {
         self.wait_for_all()
     }
 
-    /// As [`Ensemble::start_all`], but the last voter leads. At first only a quorum with that
-    /// member runs, in which it has the largest number. That decides the election, since all
+    /// Like [`Ensemble::start_all`], but makes the last voter the leader. It first starts only a
+    /// quorum in which that member has the highest id. The id decides the election, since all
     /// histories are equal.
     ///
     /// # Errors
@@ -170,8 +172,8 @@ impl Ensemble {
         self.start_all()
     }
 
-    /// Stops leaders over Raft until member `n` leads. A leader that ends hands over to the member
-    /// with the largest number among those that have all entries.
+    /// Stops Raft leaders until member `n` leads. A leader that shuts down transfers leadership to
+    /// the member with the highest id among those that have all entries.
     fn hand_over_to(&mut self, n: usize) -> Result<()> {
         for _ in 0..HANDOVERS_MAX {
             let leader = self.wait_for_leader()?;
@@ -207,7 +209,7 @@ impl Ensemble {
         Ok(())
     }
 
-    /// Starts a member that is down as this kind of server, on the files that it has.
+    /// Starts a member that is down as the given kind of server, on its existing files.
     ///
     /// # Errors
     /// As for [`Ensemble::start`].
@@ -217,7 +219,7 @@ impl Ensemble {
         self.start(n)
     }
 
-    /// Ends a member with SIGKILL.
+    /// Kills a member with SIGKILL.
     ///
     /// # Errors
     /// If it cannot be signalled.
@@ -232,10 +234,10 @@ impl Ensemble {
         Ok(())
     }
 
-    /// Ends a member with SIGTERM.
+    /// Stops a member with SIGTERM.
     ///
     /// # Errors
-    /// If it does not end in time, or is our server and ends with an error.
+    /// If it does not exit in time, or if it is a Quorate server and exits with an error.
     pub fn stop(&mut self, n: usize) -> Result<()> {
         match std::mem::replace(&mut self.members[n].process, Process::Down) {
             Process::Running(child) => {
@@ -248,8 +250,7 @@ impl Ensemble {
         }
     }
 
-    /// Stops the threads of a running member with SIGSTOP. Its connections stay open, and are
-    /// silent.
+    /// Pauses a running member with SIGSTOP. Its connections stay open but silent.
     ///
     /// # Errors
     /// If the member does not run.
@@ -265,7 +266,7 @@ impl Ensemble {
         }
     }
 
-    /// Lets a paused member go on.
+    /// Resumes a paused member.
     ///
     /// # Errors
     /// If it is not paused.
@@ -283,7 +284,7 @@ impl Ensemble {
     /// Waits until a member grants sessions.
     ///
     /// # Errors
-    /// If it does not grant one in time, or its process has ended.
+    /// If it does not grant one in time, or its process has exited.
     pub fn wait_for(&mut self, n: usize) -> Result<()> {
         let deadline = Instant::now() + SERVE_TIME_MAX;
         while !self.serves(n)? {
@@ -307,14 +308,15 @@ impl Ensemble {
         self.running().into_iter().try_for_each(|n| self.wait_for(n))
     }
 
-    /// The member that leads, or is about to. A paused member may believe that it leads, and does
-    /// not count.
+    /// The member that leads, or is about to. A paused member is ignored, although it may still
+    /// consider itself the leader.
     #[must_use]
     pub fn leader(&self) -> Option<usize> {
         self.leaders().first().copied()
     }
 
-    /// All members that believe that they lead. One that is cut off does not notice at once.
+    /// All members that consider themselves the leader. A partitioned leader does not step down
+    /// immediately.
     #[must_use]
     pub fn leaders(&self) -> Vec<usize> {
         self.indices().filter(|n| self.leads(*n)).collect()
@@ -333,7 +335,7 @@ impl Ensemble {
     /// Waits until a member leads.
     ///
     /// # Errors
-    /// If none does in time.
+    /// If no member becomes leader in time.
     pub fn wait_for_leader(&self) -> Result<usize> {
         let deadline = Instant::now() + SERVE_TIME_MAX;
         loop {
@@ -397,11 +399,11 @@ impl Ensemble {
         self.running().into_iter().map(|n| self.address(n)).collect()
     }
 
-    /// Runs `work` in the network namespace of a member. Its connections are cut off together with
-    /// the member.
+    /// Runs `work` in a member's network namespace, so that its connections are partitioned
+    /// together with the member.
     ///
     /// # Errors
-    /// Those of `work`.
+    /// Returns the errors of `work`.
     pub fn inside<T: Send>(&self, n: usize, work: impl FnOnce() -> Result<T> + Send) -> Result<T> {
         match &self.members[n].space {
             Some(space) => space.run(work),
@@ -430,7 +432,7 @@ impl Ensemble {
         self.directory.path().join((n + 1).to_string())
     }
 
-    /// The file with what a member has written to stdout and stderr.
+    /// The file that captures a member's stdout and stderr.
     #[must_use]
     pub fn log_path(&self, n: usize) -> PathBuf {
         self.directory.path().join(format!("{}.log", n + 1))

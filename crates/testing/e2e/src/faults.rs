@@ -1,8 +1,8 @@
-//! Faults of an ensemble under load: members are killed, paused and started again, perhaps as
-//! another kind of server.
+//! Injects faults into an ensemble under load: members are killed, paused and restarted, possibly
+//! as another kind of server.
 //!
-//! Guarantee: a quorum of members runs and has caught up before the next fault begins. So no
-//! session is lost that can survive an election.
+//! Guarantee: a quorum of members is running and has caught up before the next fault begins. Any
+//! session that can survive an election therefore stays alive.
 
 use crate::ensemble::Ensemble;
 use crate::generate::Dialect;
@@ -15,34 +15,34 @@ use std::time::Duration;
 use std::{fmt, thread};
 use wire::quorum::PeerType;
 
-/// What happens to the ensemble in a round. Members are given by their index.
+/// The fault injected in a round. Members are identified by index.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Fault {
     /// No fault.
     None,
     /// The member gets SIGKILL.
     Kill(usize),
-    /// The leader logs writes that no other member receives, and is killed. It must undo them when
-    /// it returns.
+    /// The leader logs writes that no other member receives, and is killed. It must discard them
+    /// when it rejoins.
     LeaveBehind(usize),
     /// The member gets SIGSTOP.
     Pause(usize),
-    /// The member, which is paused, gets SIGCONT.
+    /// The paused member gets SIGCONT.
     Resume(usize),
-    /// The member, which was killed, starts as this kind of server.
+    /// The killed member restarts as this kind of server.
     Start(usize, Kind),
 }
 
 /// An ensemble, its load, and the faults so far.
 #[derive(Debug)]
 pub struct Campaign {
-    /// The members, to which the faults happen.
+    /// The ensemble into which faults are injected.
     pub ensemble: Ensemble,
-    /// The clients, which check what the members answer.
+    /// The clients, which check the members' responses.
     pub load: Load,
     /// The faults so far, in order.
     pub happened: Vec<Fault>,
-    /// The kinds of server as which a member may start again. If there are none, it keeps its kind.
+    /// The kinds of server that a member may restart as. If empty, members keep their kind.
     kinds: Vec<Kind>,
     rng: Rng,
 }
@@ -51,14 +51,16 @@ pub struct Campaign {
 const WORKERS: usize = 5;
 /// The number of writes that each client sends in a round.
 const WRITES: usize = 500;
-/// The most replies that are read before the fault. The servers have done many more writes by then.
+/// The maximum number of replies read before the fault. The servers have executed many more writes
+/// by then.
 const REPLIES_MAX: u64 = 100;
-/// How long a leader runs without the others: long enough to log writes, and too short to notice.
+/// How long a leader runs alone: long enough to log writes, but too short to notice that the others
+/// are down.
 const ALONE_TIME: Duration = Duration::from_millis(100);
 
-/// The configuration of ensembles under test. Members give up a silent leader or follower after two
-/// seconds. A member that returns finds what it lacks in the leader's memory about as often as it
-/// is too far behind for that.
+/// The configuration of ensembles under test. Members time out on a silent leader or follower after
+/// two seconds. In about half of the cases, a returning member can catch up from the transactions
+/// in the leader's memory; otherwise it is too far behind.
 #[must_use]
 pub fn config() -> Config {
     let lines = [
@@ -78,8 +80,8 @@ pub fn config() -> Config {
     Config { lines: lines.map(str::to_owned).into(), properties }
 }
 
-/// As [`config`], for ensembles of one kind. Over Raft members give up a silent leader after a part
-/// of a tick, so the tick is longer there.
+/// Like [`config`], for ensembles of one kind. Over Raft the leader timeout is a fraction of a
+/// tick, so the tick is longer.
 #[must_use]
 pub fn config_of(kind: &Kind) -> Config {
     let mut config = config();
@@ -90,8 +92,8 @@ pub fn config_of(kind: &Kind) -> Config {
     config
 }
 
-/// As [`config_of`], for tests that pause no member and cut none off. Members wait ten times as
-/// long for each other, so that a busy machine causes no election.
+/// Like [`config_of`], for tests that neither pause nor partition members. Timeouts between members
+/// are ten times as long, so that a busy machine does not cause an election.
 #[must_use]
 pub fn patient_config_of(kind: &Kind) -> Config {
     let mut config = config_of(kind);
@@ -101,8 +103,8 @@ pub fn patient_config_of(kind: &Kind) -> Config {
 }
 
 impl Campaign {
-    /// Starts an ensemble with a load. The last of the voters leads. Members may start again as any
-    /// of `kinds`, or keep their kind if there are none.
+    /// Starts an ensemble with a load. The last of the voters leads. Members may restart as any of
+    /// `kinds`, or keep their kind if `kinds` is empty.
     ///
     /// # Errors
     /// If the ensemble does not serve.
@@ -126,7 +128,7 @@ impl Campaign {
     /// Runs a round of the load with a random fault.
     ///
     /// # Errors
-    /// If a promise to a client was broken. The message says where the logs are.
+    /// If a guarantee to clients was violated. The message says where the logs are.
     pub fn random_round(&mut self) -> Result<()> {
         let fault = self.choose();
         self.round(fault)
@@ -158,7 +160,7 @@ impl Campaign {
     /// Brings all members back, and compares their trees.
     ///
     /// # Errors
-    /// If the trees differ, or something acknowledged is lost.
+    /// If the trees differ, or an acknowledged write is lost.
     pub fn finish(&mut self) -> Result<()> {
         for n in 0..self.ensemble.size() {
             if !self.ensemble.is_up(n) {
@@ -171,10 +173,10 @@ impl Campaign {
         self.load.check_members(&self.ensemble).with_context(|| self.history())
     }
 
-    /// The leader, as soon as there is one.
+    /// Waits for a leader and returns it.
     ///
     /// # Errors
-    /// If there is none in time.
+    /// If no leader is elected in time.
     pub fn leader(&self) -> Result<usize> {
         self.ensemble.wait_for_leader().with_context(|| self.history())
     }
@@ -230,8 +232,8 @@ impl fmt::Display for Fault {
     }
 }
 
-/// Kills the other members, lets the leader log writes alone, and kills it. It would not do to
-/// pause the others: they would later find in their sockets what the leader has sent.
+/// Kills the other members, lets the leader log writes alone, and then kills it. Pausing the others
+/// would not work: they would later read the leader's proposals from their socket buffers.
 fn leave_behind(ensemble: &mut Ensemble, n: usize) -> Result<()> {
     let others: Vec<usize> = ensemble.running().into_iter().filter(|other| *other != n).collect();
     others.iter().try_for_each(|other| ensemble.kill(*other))?;

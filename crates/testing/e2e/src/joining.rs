@@ -3,7 +3,7 @@
 //!
 //! Two of three members serve a tree of many nodes to clients that write at a fixed rate. Then the
 //! third member starts with an empty directory. The result has the latencies of the writes before,
-//! during and after the join, counted from when each write was due.
+//! during and after the join, measured from each write's scheduled time.
 
 use crate::ensemble::Ensemble;
 use crate::load::{create, creation};
@@ -25,27 +25,27 @@ use wire::OpCode;
 pub struct Plan {
     /// The number of nodes in the tree. Each has 100 bytes of data.
     pub nodes: usize,
-    /// The number of clients that write. They are spread evenly over both members.
+    /// The number of writing clients. They are spread evenly across both members.
     pub clients: usize,
     /// The time between two writes of a client.
     pub interval: Duration,
-    /// How long the load runs before the third member starts, and after it serves.
+    /// How long the load runs before the third member starts, and again after it begins to serve.
     pub calm: Duration,
 }
 
-/// What the join has cost.
+/// The measured cost of the join.
 #[derive(Clone, Debug)]
 pub struct Joined {
     /// The time from the member's start until it granted sessions.
     pub took: Duration,
     /// The latencies of the writes before the join, sorted.
     pub before: Vec<Duration>,
-    /// The latencies of the writes that were due during the join, sorted.
+    /// The latencies of the writes scheduled during the join, sorted.
     pub meanwhile: Vec<Duration>,
     /// The latencies of the writes after the join, sorted.
     pub after: Vec<Duration>,
-    /// Resident memory of each member in KiB: before the join (0 for the one that joins), the most
-    /// it ever was, and at the end.
+    /// Resident memory of each member in KiB: before the join (0 for the joining member), at its
+    /// peak, and at the end.
     pub memory: Vec<[u64; 3]>,
 }
 
@@ -113,7 +113,7 @@ fn fill(ensemble: &Ensemble, nodes: usize) -> Result<()> {
     Ok(())
 }
 
-/// The memory of each member in KiB: what it has now, and the most that it ever had.
+/// The current and peak resident memory of each member, in KiB.
 fn memory(ensemble: &Ensemble) -> Result<Vec<[u64; 2]>> {
     (0..ensemble.size()).map(|n| ensemble.pid(n).map_or(Ok([0, 0]), resident)).collect()
 }

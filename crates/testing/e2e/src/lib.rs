@@ -1,22 +1,25 @@
-//! Real server processes, and the tests that compare ours with the reference, which is ZooKeeper.
+//! End-to-end tests with real server processes, including comparisons of Quorate with ZooKeeper
+//! ("the reference").
 //!
-//! - `servers` starts and kills processes, and `raw` speaks the client protocol byte by byte.
-//! - A `program` is a list of steps, from a seed (`generate`) or a file. `play` runs it against one
-//!   server and writes down what its clients see. `compare` runs it against two servers and finds
-//!   the first difference. `shrink` makes the program small, and `campaign` runs many programs and
-//!   counts what they reached.
-//! - `load` writes at random until its server is killed, and knows what must be there afterwards.
-//!   `tree` reads everything back.
-//! - An `ensemble` has several servers, and `faults` happen to it under load. A `network` cuts
-//!   members off from each other while clients read and write `registers`; `partitions` runs both
-//!   for as long as asked, and has the histories judged.
-//! - `recovery` measures how long clients (`writers`) wait when a member is lost, `joining` how long
-//!   they wait when a member fetches a large tree, and `outages` how long writes stop when members
-//!   reach each other only in part.
-//! - A `bank` moves money between two databases while everything around it fails.
-//! - A `partner` is a program with Curator or kazoo that shares nodes with ours.
+//! - `servers` starts and kills processes, and `raw` speaks the client protocol at the byte level.
+//! - A `program` is a list of steps, generated from a seed (`generate`) or read from a file. `play`
+//!   runs it against one server and records what its clients see. `compare` runs it against two
+//!   servers and finds the first difference. `shrink` minimizes the program, and `campaign` runs
+//!   many programs and counts their coverage.
+//! - `load` sends random writes until its server is killed, and keeps a model of what must survive.
+//!   `tree` reads the whole tree back.
+//! - An `ensemble` has several servers, into which `faults` are injected under load. A `network`
+//!   partitions members while clients read and write `registers`; `partitions` runs both for a
+//!   given time and checks the histories.
+//! - `recovery` measures how long clients (`writers`) wait when a member fails, `joining` how long
+//!   they wait while a member fetches a large tree, and `outages` how long writes are unavailable
+//!   during partial partitions.
+//! - A `bank` transfers money between two databases while faults are injected into every component.
+//! - A `partner` is a Curator or kazoo program that shares znodes with our clients.
 //!
-//! Nothing here shares code with the server: requests are written and replies are read by hand.
+//! The servers under test run as separate processes. Generated requests are assembled from raw
+//! values, so they can be malformed. This crate does share libraries with the server, including
+//! `jute`, `wire` and `storage`.
 
 pub mod allowed;
 pub mod bank;

@@ -1,4 +1,4 @@
-//! Finds out about members by their ports: which of them listen, and which grant sessions.
+//! Probes members through their ports: which members listen, and which grant sessions.
 
 use crate::play::Client;
 use crate::program::{Hello, Request};

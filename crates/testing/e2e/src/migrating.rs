@@ -11,7 +11,7 @@ impl Ensemble {
     /// # Errors
     /// The output of the command, if it fails.
     pub fn migrate(&self, n: usize, flags: &[&str]) -> Result<String> {
-        // The start has left the file beside the member's data.
+        // An earlier start left the file next to the member's data directory.
         let file = self.data_directory(n).with_extension("cfg");
         let output = ours("migrate")?.arg(file).args(flags).output()?;
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
@@ -21,7 +21,7 @@ impl Ensemble {
         Ok(text(&output.stdout))
     }
 
-    /// Runs the command when it must refuse, and returns the reason.
+    /// Runs the command, expects it to refuse, and returns the reason.
     ///
     /// # Errors
     /// If the command succeeds.

@@ -1,9 +1,10 @@
-//! Network namespaces for members, which can be cut off from each other.
+//! Network namespaces for members, so that they can be partitioned from each other.
 //!
-//! Each member has a namespace with one cable to a router, which has a namespace of its own. While
-//! one direction between two members is cut, the router drops what is sent there, without an error,
-//! as a broken cable does. The other direction may still work. A cable can also be narrow: packets
-//! then wait for their turn, and are lost if too many wait. All this needs root and iproute2.
+//! Each member has a namespace with one link to a router, which has its own namespace. While one
+//! direction between two members is cut, the router silently drops packets in that direction, like
+//! a broken cable. The other direction may still work. A link can also be throttled ("narrow"):
+//! packets are then queued, and dropped when the queue is full. All this requires root and
+//! iproute2.
 
 use anyhow::{Context, Result, bail, ensure};
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
@@ -32,22 +33,22 @@ pub struct Network {
     pub spaces: Vec<Space>,
     /// The directions that are cut, as pairs of sender and receiver.
     cuts: BTreeSet<(usize, usize)>,
-    /// The members whose cables are narrow: see [`Network::narrow`].
+    /// The members whose links are throttled: see [`Network::narrow`].
     narrow: BTreeSet<usize>,
 }
 
-/// The prefix of all namespaces' names, by which those of a broken run can be found and deleted.
+/// The prefix of all namespace names, used to find and delete the namespaces of a crashed run.
 const PREFIX: &str = "quorate-e2e-";
-/// The folder in which iproute2 keeps a file for each namespace.
+/// The directory in which iproute2 keeps a file for each namespace.
 const NAMES: &str = "/run/netns";
-/// How many members a network may have: each has an address 10.77.n.2.
+/// The maximum number of members in a network. Each has an address 10.77.n.2.
 const MEMBERS_MAX: usize = 200;
 
 impl Space {
-    /// Moves the calling thread into the namespace. It stays there until it ends.
+    /// Moves the calling thread into the namespace for the rest of its life.
     ///
     /// # Errors
-    /// If the namespace is gone.
+    /// If the namespace no longer exists.
     pub fn enter(&self) -> Result<()> {
         let path = Path::new(NAMES).join(&self.name);
         let file = File::open(&path).with_context(|| path.display().to_string())?;
@@ -58,7 +59,7 @@ impl Space {
     /// Runs `work` on a thread in the namespace. Its connections and processes stay there.
     ///
     /// # Errors
-    /// If the namespace is gone, or `work` fails.
+    /// If the namespace no longer exists, or `work` fails.
     pub fn run<T: Send>(&self, work: impl FnOnce() -> Result<T> + Send) -> Result<T> {
         let inside = || {
             self.enter()?;
@@ -70,10 +71,10 @@ impl Space {
 }
 
 impl Network {
-    /// Makes namespaces for this many members, which all reach each other.
+    /// Creates namespaces for this many members, all reachable from each other.
     ///
     /// # Errors
-    /// If this process may not make namespaces, or the system has no `ip`.
+    /// If this process may not create namespaces, or `ip` is not installed.
     pub fn new(members: usize) -> Result<Network> {
         static NUMBER: AtomicU32 = AtomicU32::new(0);
         ensure!(members <= MEMBERS_MAX, "{members} members are too many");
@@ -95,7 +96,7 @@ impl Network {
         Ok(network)
     }
 
-    /// Lets the router forward what members send to each other.
+    /// Enables IP forwarding between members on the router.
     fn forward(&self) -> Result<()> {
         let router = Space { name: self.router.clone(), address: address(0, 1) };
         // The file belongs to the namespace of the thread that opens it.
@@ -131,8 +132,8 @@ impl Network {
         Ok(())
     }
 
-    /// Makes a member's cable narrow in both directions. Data then waits for up to a fifth of a
-    /// second, and what does not fit is lost.
+    /// Throttles a member's link in both directions. Packets are then queued for up to 200 ms, and
+    /// dropped when the queue is full.
     ///
     /// # Errors
     /// If the system has no token bucket filter.
@@ -149,7 +150,7 @@ impl Network {
         Ok(())
     }
 
-    /// Has the router drop so many of a hundred packets at random, from now on and for good.
+    /// Makes the router drop this percentage of packets at random, permanently.
     ///
     /// # Errors
     /// If the system has no `nft`.
@@ -161,12 +162,12 @@ impl Network {
         ip(&["netns", "exec", &self.router, "nft", &rules])
     }
 
-    /// The namespace and the name of each end of a member's cable.
+    /// The namespace and interface name of each end of a member's link.
     fn ends(&self, n: usize) -> [(String, String); 2] {
         [(self.router.clone(), port(n)), (self.spaces[n].name.clone(), "eth0".to_owned())]
     }
 
-    /// Restores all directions, and makes all cables wide.
+    /// Restores all directions and removes all throttling.
     ///
     /// # Errors
     /// As for [`Network::cut`] and [`Network::narrow`].
@@ -194,25 +195,25 @@ impl Drop for Network {
     }
 }
 
-/// The rate of a narrow cable: 100 KB a second.
+/// The rate of a throttled link: 100 KB per second.
 const RATE: &str = "800kbit";
-/// How many bytes pass at once. It is more than the largest packet.
+/// The burst size in bytes. It is larger than the largest packet.
 const BURST_BYTES: &str = "4000";
-/// How many bytes may wait: those of a fifth of a second.
+/// The queue limit in bytes: 200 ms of traffic.
 const WAITING_BYTES: &str = "20000";
 
-/// Changes the queue for packets that leave by one end of a cable.
+/// Changes the queueing discipline for outgoing packets at one end of a link.
 fn tc(verb: &str, (space, port): &(String, String), discipline: &[&str]) -> Result<()> {
     let words = ["-n", space, "qdisc", verb, "dev", port, "root"];
     tool("tc", &[&words[..], discipline].concat())
 }
 
-/// The address of a member's end of its cable, or of the router's end.
+/// The address of the member's or the router's end of a link.
 fn address(n: usize, end: u8) -> Ipv4Addr {
     Ipv4Addr::new(10, 77, u8::try_from(n).unwrap_or(u8::MAX), end)
 }
 
-/// The router's end of a member's cable.
+/// The interface name of the router's end of a member's link.
 fn port(n: usize) -> String {
     format!("m{}", n + 1)
 }
@@ -232,7 +233,7 @@ fn tool(name: &str, arguments: &[&str]) -> Result<()> {
     Ok(())
 }
 
-/// Removes namespaces of processes that are gone, and ends the servers that they left in them.
+/// Removes namespaces whose owning process has exited, and kills the servers left in them.
 fn remove_orphans() {
     let Ok(names) = fs::read_dir(NAMES) else { return };
     for name in names.filter_map(|entry| entry.ok()?.file_name().into_string().ok()) {

@@ -1,4 +1,4 @@
-//! What an operator does to an ensemble and looks at, for tests of operating procedures.
+//! Operator actions and queries on an ensemble, for tests of operating procedures.
 
 use crate::ensemble::{Ensemble, SERVE_TIME_MAX};
 use crate::play::Client;
@@ -83,7 +83,7 @@ impl Ensemble {
     /// Checks that every running member has exactly these nodes.
     ///
     /// # Errors
-    /// If one has others.
+    /// If a member has different nodes.
     pub fn all_have(&self, expected: &[&str]) -> Result<()> {
         for n in self.running() {
             let mut paths = Vec::new();
@@ -118,10 +118,10 @@ impl Ensemble {
             .collect())
     }
 
-    /// Waits until the log of member `n` has this text.
+    /// Waits until member `n`'s log contains this text.
     ///
     /// # Errors
-    /// If it does not come in time.
+    /// If the text does not appear in time.
     pub fn wait_for_log(&self, n: usize, text: &str) -> Result<()> {
         wait_until(&format!("member {} logs {text:?}", n + 1), || {
             Ok(self.log_text(n)?.contains(text))
@@ -142,7 +142,7 @@ impl Ensemble {
     /// Stops a member, starts it again, and waits until all running members serve.
     ///
     /// # Errors
-    /// If one does not.
+    /// If a member does not serve.
     pub fn restart(&mut self, n: usize) -> Result<()> {
         self.stop(n)?;
         self.start(n)?;

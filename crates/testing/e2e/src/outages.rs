@@ -1,5 +1,5 @@
-//! Measures how long writes stop when members reach each other only in part. The simulator does the
-//! same with the engines alone (`sim outages`).
+//! Measures how long writes are unavailable during partial network partitions. The simulator does
+//! the same with the engines alone (`sim outages`).
 
 use crate::ensemble::Ensemble;
 use crate::load::create;
@@ -16,11 +16,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// Lets this happen to an ensemble in network namespaces, with a client at each member. Returns the
-/// time in which no client could write.
+/// Applies `damage` to an ensemble in network namespaces, with a client at each member. Returns the
+/// total time in which no client could write.
 ///
 /// # Errors
-/// If the members do not serve before, or the namespaces cannot be made.
+/// If the members do not serve beforehand, or the namespaces cannot be created.
 pub fn outage(kind: &Kind, config: Config, damage: Damage) -> Result<Duration> {
     let kinds = vec![kind.clone(); damage.members()];
     let mut network = Network::new(kinds.len())?;
@@ -78,6 +78,6 @@ fn suffer(network: &mut Network, damage: Damage, (leader, hub): (usize, usize)) 
 const PATH: &str = "/outages";
 /// The time between two writes of a client.
 const INTERVAL: Duration = Duration::from_millis(20);
-/// How long the clients write before.
+/// How long the clients write before the damage begins.
 const LOAD_TIME: Duration = Duration::from_secs(1);
 const STEP: Duration = Duration::from_millis(10);

@@ -1,9 +1,9 @@
-//! Cuts the members of an ensemble off from each other, kills and pauses them, while clients log
-//! what they see. Then `check` judges these histories.
+//! Partitions, kills and pauses the members of an ensemble while clients record what they see. The
+//! `checker` crate then checks these histories.
 //!
 //! Each fault lasts for a while. Sometimes the next one begins before the ensemble has recovered.
-//! The seed decides which faults come and for how long; how the servers run meanwhile is real, so a
-//! seed does not repeat a run exactly.
+//! The seed determines the faults and their durations, but the servers are real processes, so a
+//! seed does not reproduce a run exactly.
 
 use crate::ensemble::Ensemble;
 use crate::network::Network;
@@ -17,23 +17,23 @@ use std::fmt;
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// A fault of the ensemble. Members are given by their index.
+/// A fault of the ensemble. Members are identified by index.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Fault {
-    /// These members and the others cannot reach each other.
+    /// These members are partitioned from the rest.
     Split(BTreeSet<usize>),
     /// This member receives nothing, but what it sends arrives.
     Deaf(usize),
     /// Nothing that this member sends arrives, but it receives everything.
     Mute(usize),
-    /// The members before this one and those after it cannot reach each other, but all reach this
-    /// one.
+    /// Members with a lower index and members with a higher index cannot reach each other, but all
+    /// can reach this member.
     Bridge(usize),
-    /// What this member sends and receives is late, or lost.
+    /// Packets to and from this member are delayed or dropped.
     Narrow(usize),
-    /// The member is killed, and starts again.
+    /// The member is killed and restarted.
     Kill(usize),
-    /// All members are killed, and start again.
+    /// All members are killed and restarted.
     KillAll,
     /// The member gets SIGSTOP, and SIGCONT later.
     Pause(usize),
@@ -74,37 +74,37 @@ impl fmt::Display for Fault {
     }
 }
 
-/// What to run, and what to demand of it.
+/// The parameters of a run and the guarantees to check.
 #[derive(Clone, Debug)]
 pub struct Plan {
     /// The kind of server of each member.
     pub kinds: Vec<Kind>,
-    /// Lines for `zoo.cfg` beside those of [`config`].
+    /// Lines for `zoo.cfg` in addition to those of [`config`].
     pub lines: Vec<String>,
-    /// The number of clients, and what they ask for.
+    /// The number of clients and the requests that they send.
     pub shape: Shape,
     /// The seed of the faults and of the clients' requests.
     pub seed: u64,
-    /// The shortest time for which faults happen.
+    /// The minimum time for which faults are injected.
     pub time: Duration,
     /// The number of requests that must be answered before the run ends.
     pub operations: usize,
     /// The reads that must be linearizable.
     pub reads: Reads,
-    /// How many of a hundred packets between members are lost, also between the faults.
+    /// The percentage of packets between members that are lost, also between faults.
     pub loss_percent: u8,
 }
 
-/// A judged history, and the faults that happened meanwhile.
+/// A checked history, and the faults injected while it was recorded.
 #[derive(Clone, Debug)]
 pub struct Report {
     /// What the clients requested and received.
     pub registers: Registers,
-    /// Counts of what the judged history held.
+    /// Counts of the contents of the checked history.
     pub held: Held,
     /// The faults, in order.
     pub faults: Vec<Fault>,
-    /// How long it took to judge the history.
+    /// How long it took to check the history.
     pub judged_in: Duration,
 }
 
@@ -113,11 +113,11 @@ pub struct Report {
 const FAULT_TIME_MS: (u64, u64) = (200, 2500);
 /// The time between two faults.
 const CALM_TIME_MS: (u64, u64) = (100, 1000);
-/// A run fails if it has not got its answers after this many times the planned time.
+/// A run fails if it has not received enough responses after this multiple of the planned time.
 const OVERTIME: u32 = 4;
 
-/// A configuration with which members notice a silent one within a second. They also take
-/// snapshots, and forget old entries, so often that members catch up in every possible way.
+/// A configuration in which members detect a silent peer within a second. They also take snapshots
+/// and discard old entries so often that members catch up in every possible way.
 #[must_use]
 pub fn config() -> Config {
     let lines = [
@@ -137,18 +137,18 @@ pub fn config() -> Config {
 /// The members, their network, and the faults so far.
 struct Campaign {
     ensemble: Ensemble,
-    // It comes after the ensemble, so that the processes have ended when their namespaces are
+    // Declared after the ensemble, so that the processes have exited before their namespaces are
     // removed.
     network: Network,
     rng: Rng,
     faults: Vec<Fault>,
 }
 
-/// Runs an ensemble as planned, and judges what its clients saw.
+/// Runs an ensemble as planned and checks the clients' history.
 ///
 /// # Errors
-/// If a promise was broken, or the ensemble does not serve again after a fault. The message says
-/// what happened, and where the logs are.
+/// If a guarantee was violated, or the ensemble does not serve again after a fault. The message
+/// says what happened and where the logs are.
 pub fn run(plan: &Plan) -> Result<Report> {
     let network = Network::new(plan.kinds.len())?;
     if plan.loss_percent > 0 {
@@ -192,7 +192,7 @@ impl Campaign {
     fn choose(&mut self) -> Fault {
         let size = self.ensemble.size();
         let random = self.rng.below(size as u64) as usize;
-        // In half of the cases the fault is for a member that believes that it leads.
+        // In half of the cases the fault targets a member that considers itself the leader.
         let leaders = self.ensemble.leaders();
         let n = if self.rng.one_in(2) && !leaders.is_empty() {
             *self.rng.pick(&leaders)

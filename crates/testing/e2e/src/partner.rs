@@ -1,5 +1,5 @@
-//! Programs with other people's clients, which use the same nodes as ours: they read commands from
-//! their input, and say on their output what has happened.
+//! Programs that use third-party clients on the same znodes as our clients. They read commands from
+//! stdin and report results on stdout.
 
 use crate::servers::{Server, cache};
 use anyhow::{Context, Result, ensure};
@@ -8,14 +8,14 @@ use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 use tempfile::NamedTempFile;
 
-/// A program that runs until its input ends. It is killed when it is dropped.
+/// A program that runs until its stdin is closed. It is killed on drop.
 pub struct Partner {
     /// The process.
     pub process: Child,
     input: Option<ChildStdin>,
-    /// `None` once a thread listens.
+    /// The program's stdout, or `None` once a listener thread has taken it.
     output: Option<BufReader<ChildStdout>>,
-    /// The program, until it has ended.
+    /// The program's source file, kept until the program has exited.
     source: Option<NamedTempFile>,
 }
 
@@ -28,24 +28,24 @@ impl Partner {
         Ok(Partner { input: process.stdin.take(), process, output, source: None })
     }
 
-    /// Starts a program in Python, with kazoo. Its argument is the server's address.
+    /// Starts a Python program that uses kazoo. Its argument is the server's address.
     pub fn kazoo(server: &Server, source: &str) -> Result<Partner> {
         Partner::kazoo_at(&server.address().to_string(), source)
     }
 
-    /// Starts a program in Python, with kazoo. Its argument are the servers' addresses.
+    /// Starts a Python program that uses kazoo. Its argument is the list of server addresses.
     pub fn kazoo_at(servers: &str, source: &str) -> Result<Partner> {
         let mut command = Command::new(cache()?.join("kazoo-suite/venv-2.11.0/bin/python"));
         command.args(["-c", source, servers]);
         Partner::start(command)
     }
 
-    /// Starts a class in Java, with Curator. Its argument is the server's address.
+    /// Starts a Java class that uses Curator. Its argument is the server's address.
     pub fn curator(server: &Server, source: &str) -> Result<Partner> {
         Partner::curator_at(&server.address().to_string(), source)
     }
 
-    /// Starts a class in Java, with Curator. Its argument are the servers' addresses.
+    /// Starts a Java class that uses Curator. Its argument is the list of server addresses.
     pub fn curator_at(servers: &str, source: &str) -> Result<Partner> {
         let mut file = tempfile::Builder::new().suffix(".java").tempfile()?;
         file.write_all(source.as_bytes())?;
@@ -57,7 +57,7 @@ impl Partner {
         Ok(partner)
     }
 
-    /// Waits for the next line of its output.
+    /// Waits for the program's next line of output.
     pub fn wait(&mut self) -> Result<String> {
         let mut line = String::new();
         self.output.as_mut().context("a thread listens")?.read_line(&mut line)?;
@@ -65,7 +65,7 @@ impl Partner {
         Ok(line.trim().to_owned())
     }
 
-    /// Has a thread hear each line of its output, and `None` at the end.
+    /// Spawns a thread that passes each line of output to the callback, and `None` at the end.
     pub fn listen(&mut self, mut hear: impl FnMut(Option<String>) + Send + 'static) {
         let output = self.output.take();
         std::thread::spawn(move || {
@@ -74,20 +74,20 @@ impl Partner {
         });
     }
 
-    /// Gives it a command.
+    /// Sends the program a command.
     pub fn say(&mut self, command: &str) -> Result<()> {
         let input = self.input.as_mut().context("its input has ended")?;
         writeln!(input, "{command}")?;
         Ok(input.flush()?)
     }
 
-    /// Gives it a command, and waits for the next line of its output.
+    /// Sends the program a command and waits for its next line of output.
     pub fn ask(&mut self, command: &str) -> Result<String> {
         self.say(command)?;
         self.wait()
     }
 
-    /// Whether it says nothing for a moment.
+    /// Whether the program prints nothing for 200 ms.
     pub fn is_silent(&mut self) -> Result<bool> {
         let output = self.output.as_ref().context("a thread listens")?;
         let mut fds = [PollFd::new(output.get_ref(), PollFlags::IN)];
@@ -95,7 +95,7 @@ impl Partner {
         Ok(poll(&mut fds, Some(&moment))? == 0)
     }
 
-    /// Ends its input, and waits for its exit code.
+    /// Closes the program's stdin and waits for its exit code.
     pub fn end(mut self) -> Result<i32> {
         drop(self.input.take());
         self.process.wait()?.code().context("a signal has ended it")

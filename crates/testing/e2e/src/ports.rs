@@ -1,8 +1,7 @@
-//! Ports that stay free for a server while it is down, so that it can start on them again.
+//! Ports that stay reserved for a server while it is down, so that it can restart on them.
 //!
-//! They lie above those that the system gives to outgoing connections. A process takes them from
-//! blocks, and holds each block by a lock on a file, so that no other process with tests uses the
-//! same ones.
+//! They are above the system's ephemeral port range. A process allocates them in blocks and
+//! reserves each block with a file lock, so that no other test process uses the same ports.
 
 use anyhow::{Context, Result, bail};
 use std::env;
@@ -19,16 +18,16 @@ const BLOCK_PORTS: u16 = 30;
 /// The blocks that this process holds.
 #[derive(Debug)]
 struct Held {
-    /// The number of each block with its locked file. The lock ends when the file is closed.
+    /// The number of each block, with its lock file. The lock is released when the file is closed.
     locks: Vec<(u16, File)>,
-    /// How many ports of the last block are given out.
+    /// How many ports of the last block have been allocated.
     used: u16,
 }
 
 /// A port that no other test gets while this process lives, and on which no process listens now.
 ///
 /// # Errors
-/// If no port is left, or the files of the blocks cannot be used.
+/// If no port is left, or the lock files cannot be used.
 pub(crate) fn lasting_port() -> Result<u16> {
     static HELD: Mutex<Held> = Mutex::new(Held { locks: Vec::new(), used: BLOCK_PORTS });
     let mut held = HELD.lock().unwrap_or_else(PoisonError::into_inner);

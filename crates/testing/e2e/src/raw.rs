@@ -1,7 +1,7 @@
-//! A client that sends any bytes, right or wrong, and returns every frame that it receives.
+//! A client that sends arbitrary bytes, valid or not, and returns every frame that it receives.
 //!
-//! Reads wait for a limited time. The end of the stream is a result, and no error. Of a frame only
-//! the length is interpreted here.
+//! Reads have a timeout. The end of the stream is a normal result, not an error. This module
+//! interprets only the length of a frame.
 
 use crate::waking;
 use anyhow::{Context, Result};
@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 pub const REPLY_TIME_MAX: Duration = Duration::from_secs(5);
 /// How long a connection attempt may take.
 const CONNECT_TIME_MAX: Duration = Duration::from_secs(5);
-/// A longer frame cannot be right: the server has lost its framing.
+/// The maximum plausible frame size. A longer frame means that the server has lost its framing.
 const FRAME_SIZE_MAX: usize = 64 << 20;
 
 /// The result of a read from the socket.
@@ -24,7 +24,7 @@ pub enum Received {
     Frame(Vec<u8>),
     /// The server closed, or reset, the connection.
     Closed,
-    /// Nothing came in time.
+    /// Nothing arrived before the timeout.
     Silence,
 }
 
@@ -35,7 +35,7 @@ pub struct Connection {
     /// Bytes that were read. The next frame begins at `start`.
     input: Vec<u8>,
     start: usize,
-    /// The server's address, if it may have to be woken.
+    /// The server's address, if the server may need to be woken: see the `waking` module.
     sleeper: Option<SocketAddr>,
 }
 
@@ -54,17 +54,16 @@ impl Connection {
         Ok(Connection { stream: socket.into(), input: Vec::new(), start: 0, sleeper })
     }
 
-    /// Sends bytes as they are. If the server has closed the connection, there is no error here:
-    /// the next read shows it.
+    /// Sends bytes unchanged. If the server has closed the connection, the next read reports it.
     pub fn send(&mut self, bytes: &[u8]) {
         // The reader sees the result: frames up to the end of the stream.
         let _ = self.stream.write_all(bytes);
     }
 
-    /// The next frame.
+    /// Reads the next frame.
     ///
     /// # Errors
-    /// If the socket fails in another way than by ending or staying silent.
+    /// If the socket fails other than by closing or timing out.
     pub fn receive(&mut self) -> Result<Received> {
         loop {
             if let Some(frame) = self.take_frame()? {
@@ -78,8 +77,8 @@ impl Connection {
         }
     }
 
-    /// Everything up to the end of the stream, not divided into frames. The flag says whether the
-    /// end came in time.
+    /// Reads to the end of the stream without splitting it into frames. The flag is true if the
+    /// stream ended before the timeout.
     ///
     /// # Errors
     /// As for [`Connection::receive`].
@@ -93,7 +92,7 @@ impl Connection {
         }
     }
 
-    /// Tells the server that nothing more will be sent.
+    /// Shuts down the write side of the connection.
     pub fn shutdown_write(&self) {
         let _ = self.stream.shutdown(Shutdown::Write);
     }
@@ -157,7 +156,7 @@ enum Fill {
 /// Sends a four-letter word on a new connection, and returns the whole reply.
 ///
 /// # Errors
-/// If no server accepts, or the connection does not end.
+/// If no server accepts the connection, or the server does not close it.
 pub fn word(address: SocketAddr, word: &str) -> Result<String> {
     let mut connection = Connection::open(address)?;
     connection.send(word.as_bytes());
@@ -166,7 +165,7 @@ pub fn word(address: SocketAddr, word: &str) -> Result<String> {
     Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
-/// Puts the length before a payload.
+/// Prefixes a payload with its length.
 #[must_use]
 pub fn framed(payload: &[u8]) -> Vec<u8> {
     let mut out = Vec::with_capacity(payload.len() + 4);

@@ -1,10 +1,10 @@
-//! Measures how long clients wait for their writes when a member of an ensemble is lost.
+//! Measures how long clients wait for their writes when an ensemble member fails.
 //!
-//! Each client writes again and again on a connection to one member, and connects again at once
-//! after an error. If a leader is lost without a warning, the time of a client begins at that
-//! moment. It ends when the first write is acknowledged that was sent afterwards. Only clients of
-//! the other members count. If a leader is stopped with SIGTERM, or a follower is lost and returns,
-//! the result is the longest time between two acknowledged writes of a client.
+//! Each client writes in a loop on a connection to one member, and reconnects immediately after an
+//! error. If a leader fails without warning, a client's time runs from the failure until the first
+//! write sent after it is acknowledged. Only clients of the other members are measured. If a leader
+//! is stopped with SIGTERM, or a follower fails and returns, the result is the longest gap between
+//! two acknowledged writes of a client.
 
 use crate::ensemble::Ensemble;
 use crate::load::create;
@@ -21,18 +21,18 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// How a member is lost.
+/// How a member fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Loss {
     /// The leader gets SIGKILL.
     Killed,
-    /// The leader gets SIGSTOP. Its connections remain, and are silent.
+    /// The leader gets SIGSTOP. Its connections stay open but silent.
     Paused,
-    /// The leader's network drops everything.
+    /// The network drops all packets between the leader and the other members.
     CutOff,
-    /// The leader gets SIGTERM, and may hand over before it ends.
+    /// The leader gets SIGTERM, and may transfer leadership before it exits.
     Stopped,
-    /// A follower gets SIGKILL, and starts again a second later.
+    /// A follower gets SIGKILL and restarts a second later.
     Follower,
 }
 
@@ -68,22 +68,22 @@ impl fmt::Display for Loss {
     }
 }
 
-/// An ensemble of three members in network namespaces, in which members are lost again and again.
+/// A three-member ensemble in network namespaces, in which members are failed repeatedly.
 #[derive(Debug)]
 pub struct Subject {
     ensemble: Ensemble,
-    // It comes after the ensemble, so that the processes have ended when their namespaces are
+    // Declared after the ensemble, so that the processes have exited before their namespaces are
     // removed.
     network: Network,
     /// The number of clients at each member.
     clients: usize,
 }
 
-/// How long the load runs before a member is lost.
+/// How long the load runs before a member fails.
 const LOAD_TIME: Duration = Duration::from_millis(1000);
-/// The longest time until the other members accept writes, or agree on one leader.
+/// The maximum time for the other members to accept writes, or to agree on one leader.
 const RECOVERY_TIME_MAX: Duration = Duration::from_secs(60);
-/// How long a follower is away, and how long the load goes on when it is back.
+/// How long a follower is down, and how long the load continues after it returns.
 const AWAY_TIME: Duration = Duration::from_millis(1000);
 /// The node that the clients write.
 const PATH: &str = "/failover";
@@ -107,7 +107,7 @@ impl Subject {
         Ok(Subject { ensemble, network, clients })
     }
 
-    /// Loses a member under load, and brings it back. Returns the sorted times of the clients.
+    /// Fails a member under load and restores it. Returns the clients' wait times, sorted.
     ///
     /// # Errors
     /// If the other members do not accept writes in time.
@@ -143,7 +143,7 @@ impl Subject {
         members.map(start).collect()
     }
 
-    /// Loses the member, and returns the time at which it was lost.
+    /// Fails the member and returns the time of the failure.
     fn lose(&mut self, loss: Loss, lost: usize) -> Result<Instant> {
         let before = Instant::now();
         match loss {
@@ -197,7 +197,8 @@ impl Subject {
             Loss::CutOff => self.network.heal()?,
             Loss::Follower => {}
         }
-        // A member that was paused or cut off serves its old clients until it notices.
+        // A leader that was paused or partitioned serves its old clients until it detects that it
+        // has lost the quorum.
         let deadline = Instant::now() + RECOVERY_TIME_MAX;
         while self.ensemble.leaders().len() != 1 {
             ensure!(Instant::now() < deadline, "two lead after {RECOVERY_TIME_MAX:?}");
@@ -207,7 +208,7 @@ impl Subject {
     }
 }
 
-/// The median of sorted times, and the longest one.
+/// The median and the maximum of sorted times.
 ///
 /// # Errors
 /// If there are no times.

@@ -1,8 +1,8 @@
 //! Server processes, each in its own directory and on free loopback ports.
 //!
-//! A server is a command that runs in the foreground and takes the path of a `zoo.cfg`. It serves
-//! when it answers a four-letter word. Every start waits for that, and fails with the end of the
-//! server's log.
+//! A server is a command that runs in the foreground and takes the path of a `zoo.cfg`. It counts
+//! as serving once it responds to a four-letter word. Every start waits for that; on failure, the
+//! error includes the tail of the server's log.
 //!
 //! Invariant: dropping a [`Server`] kills its process and removes its directory.
 
@@ -25,7 +25,7 @@ pub use test_env::{cache, repository};
 pub enum Kind {
     /// Debian's ZooKeeper 3.8.
     Reference38,
-    /// ZooKeeper 3.9, the version whose behaviour ours has.
+    /// ZooKeeper 3.9, the version whose behaviour Quorate follows.
     Reference39,
     /// Quorate with this engine. `QUORATE_BIN` names the binary; otherwise it is the one built
     /// with the same profile as this program.
@@ -33,7 +33,7 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// Quorate over ZAB, with ZooKeeper's files and its protocol between members.
+    /// Quorate over ZAB, with ZooKeeper's file formats and quorum protocol.
     pub const QUORATE: Kind = Kind::Ours(EngineKind::Zab);
     /// Quorate over Raft.
     pub const RAFT: Kind = Kind::Ours(EngineKind::Raft);
@@ -97,7 +97,7 @@ impl fmt::Display for Kind {
     }
 }
 
-/// The number in an environment variable, with which a person makes tests run longer or otherwise.
+/// Reads a number from an environment variable, which lets a developer lengthen or vary a test.
 ///
 /// # Panics
 /// If the variable is set and is no number.
@@ -111,7 +111,7 @@ pub fn number_from(variable: &str, default: u64) -> u64 {
 /// `E2E_REFERENCE` is `3.9`.
 ///
 /// # Panics
-/// If the variable names no reference.
+/// If the variable does not name a ZooKeeper version.
 #[must_use]
 pub fn reference() -> Kind {
     let name = env::var("E2E_REFERENCE").unwrap_or_else(|_| "3.8".to_owned());
@@ -128,7 +128,7 @@ fn serve(flags: &[&str]) -> Result<Command> {
     Ok(command)
 }
 
-/// A command of our binary.
+/// A subcommand of the `quorate` binary.
 ///
 /// # Errors
 /// If there is no binary.
@@ -174,7 +174,7 @@ impl Server {
         Server::start_in(&env::temp_dir(), kind, config)
     }
 
-    /// As [`Server::start`], with the server's directory below `parent`.
+    /// Like [`Server::start`], with the server's directory below `parent`.
     ///
     /// # Errors
     /// As for [`Server::start`].
@@ -185,7 +185,7 @@ impl Server {
         Ok(server)
     }
 
-    /// Starts a server on a copy of another one's files. The other one must not run.
+    /// Starts a server on a copy of the files of `original`, which must be stopped.
     ///
     /// # Errors
     /// As for [`Server::start`], and if the files cannot be copied.
@@ -221,7 +221,7 @@ impl Server {
         &self.kind
     }
 
-    /// Ends the process with SIGTERM.
+    /// Stops the process with SIGTERM.
     ///
     /// # Errors
     /// If it cannot be signalled.
@@ -230,7 +230,7 @@ impl Server {
         terminate(child).with_context(|| self.kind.to_string()).map(drop)
     }
 
-    /// Ends the process with SIGKILL, and waits until it is gone.
+    /// Kills the process with SIGKILL and waits for it to exit.
     ///
     /// # Errors
     /// If it cannot be signalled.
@@ -241,7 +241,7 @@ impl Server {
         Ok(())
     }
 
-    /// Starts a stopped server again, as `kind`, on the same port and directory.
+    /// Restarts a stopped server as `kind`, on the same port and directory.
     ///
     /// # Errors
     /// As for [`Server::start`].
@@ -250,7 +250,7 @@ impl Server {
         self.spawn()
     }
 
-    /// Starts a stopped server again.
+    /// Restarts a stopped server.
     ///
     /// # Errors
     /// As for [`Server::start`].
@@ -297,8 +297,8 @@ impl Server {
         self.config.properties.iter().map(|p| format!("-D{p} ")).collect()
     }
 
-    /// Waits until the server answers a four-letter word. That needs no session, so the first
-    /// transaction is left to the test.
+    /// Waits until the server responds to a four-letter word. That needs no session, so the test
+    /// performs the first transaction.
     fn wait_until_serving(&mut self) -> Result<()> {
         let deadline = Instant::now() + START_TIME_MAX;
         loop {
@@ -322,7 +322,7 @@ impl Server {
         self.directory.path().join("log")
     }
 
-    /// The end of what the server wrote to stdout and stderr.
+    /// The tail of the server's stdout and stderr.
     #[must_use]
     pub fn log_tail(&self) -> String {
         let bytes = fs::read(self.log_path()).unwrap_or_default();
@@ -340,7 +340,7 @@ impl Server {
 
 impl Drop for Server {
     fn drop(&mut self) {
-        // The directory is removed next, so a hard end loses nothing.
+        // The directory is removed next, so SIGKILL loses nothing.
         if let Some(child) = &mut self.child {
             let _ = child.kill();
             let _ = child.wait();
@@ -351,7 +351,7 @@ impl Drop for Server {
 /// A port on which no process listened a moment ago.
 ///
 /// # Errors
-/// If the system gives none.
+/// If the system cannot assign a port.
 pub fn free_port() -> Result<u16> {
     Ok(TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()?.port())
 }

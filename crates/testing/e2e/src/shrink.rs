@@ -1,14 +1,14 @@
-//! Looks for the smallest program on which two servers still differ.
+//! Searches for the smallest program on which two servers still differ.
 //!
-//! This is delta debugging. It leaves out parts of the steps, then parts of each step's requests,
-//! and then operations of multis. It begins with halves and ends with single items, until nothing
-//! more can be left out. Source: Zeller, Hildebrandt, "Simplifying and isolating failure-inducing
-//! input", 2002.
+//! This is delta debugging. It removes chunks of steps, then chunks of each step's requests, and
+//! then operations of multis. It starts with halves and ends with single items, until nothing more
+//! can be removed. Source: Zeller, Hildebrandt, "Simplifying and isolating failure-inducing input",
+//! 2002.
 
 use crate::program::{Program, Request, Value};
 
 /// Returns the smallest program found for which `fails` is still true. No single step, request or
-/// operation can be left out of it, unless the search ended early, after `attempts_max` attempts.
+/// operation can be removed from it, unless the search stopped early after `attempts_max` attempts.
 pub fn shrink(
     program: &Program,
     attempts_max: usize,
@@ -60,7 +60,7 @@ fn shrink_requests(best: &mut Program, at: usize, still_fails: &mut impl FnMut(&
     *best = with(best, &requests);
 }
 
-/// Leaves out parts of `items` as long as `still_fails` is true: first halves, and at last single
+/// Removes chunks of `items` as long as `still_fails` is true: first halves, and finally single
 /// items.
 fn reduce<T: Clone>(mut items: Vec<T>, mut still_fails: impl FnMut(&[T]) -> bool) -> Vec<T> {
     let mut chunk = items.len().div_ceil(2);

@@ -10,12 +10,12 @@ use std::{fs, thread};
 /// Sends a signal to a process.
 ///
 /// # Errors
-/// If the process is gone.
+/// If the process no longer exists.
 pub fn signal(child: &Child, signal: Signal) -> Result<()> {
     Ok(kill_process(Pid::from_child(child), signal)?)
 }
 
-/// Ends a process with SIGTERM, and waits for its end.
+/// Sends SIGTERM to a process and waits for it to exit.
 pub(crate) fn terminate(mut child: Child) -> Result<ExitStatus> {
     signal(&child, Signal::TERM)?;
     let start = Instant::now();
@@ -32,15 +32,15 @@ pub(crate) fn terminate(mut child: Child) -> Result<ExitStatus> {
     }
 }
 
-/// Waits until all threads of the process have stopped. That takes a moment after SIGSTOP, in which
-/// some threads still run.
+/// Waits until all threads of the process have stopped. Some threads keep running for a moment
+/// after SIGSTOP.
 pub(crate) fn wait_until_stopped(child: &Child) -> Result<()> {
     let tasks = PathBuf::from(format!("/proc/{}/task", child.id()));
     let start = Instant::now();
     loop {
         let mut all = true;
         for task in fs::read_dir(&tasks)? {
-            // The thread may have ended meanwhile.
+            // The thread may have exited in the meantime.
             let Ok(stat) = fs::read_to_string(task?.path().join("stat")) else { continue };
             let state = stat.rsplit_once(") ").and_then(|(_, rest)| rest.chars().next());
             all &= matches!(state, Some('T' | 't' | 'Z' | 'X'));
@@ -53,7 +53,7 @@ pub(crate) fn wait_until_stopped(child: &Child) -> Result<()> {
     }
 }
 
-/// The longest time until SIGSTOP has stopped all threads of a process.
+/// How long to wait for SIGSTOP to stop all threads of a process.
 const STOP_TIME_MAX: Duration = Duration::from_secs(10);
-/// The longest time until a process has ended after SIGTERM.
+/// How long to wait for a process to exit after SIGTERM.
 const END_TIME_MAX: Duration = Duration::from_secs(10);

@@ -1,6 +1,7 @@
-//! Reads a whole tree with one client, to compare it with what clients saw, or with another server.
+//! Reads a whole tree with one client, to compare it with what clients saw or with another server.
 //!
-//! Guarantee: it has everything that a client can learn of a node, including times and zxids.
+//! Guarantee: the result includes everything that a client can read about a node, including times
+//! and zxids.
 
 use crate::play::{Client, Item};
 use crate::program::{Request, Value};
@@ -14,7 +15,7 @@ use wire::{OpCode, ReplyHeader, Stat};
 pub struct Znode {
     /// The data; `None` if it is null.
     pub data: Option<Vec<u8>>,
-    /// Its access list, as it is encoded in replies.
+    /// The ACL, encoded as in replies.
     pub acl: Vec<u8>,
     /// The stat, with zxids, times and versions.
     pub stat: Stat,
@@ -31,7 +32,7 @@ const STAT_SIZE: usize = 68;
 /// Reads every node that the client may read.
 ///
 /// # Errors
-/// If the connection ends or a node that is there cannot be read.
+/// If the connection closes or an existing node cannot be read.
 pub fn read(client: &mut Client) -> Result<Tree> {
     let mut tree = Tree::new();
     let mut level = vec!["/".to_owned()];
@@ -55,7 +56,7 @@ pub fn read(client: &mut Client) -> Result<Tree> {
 /// Sends requests, and returns the reply to each.
 ///
 /// # Errors
-/// If one has no reply.
+/// If a request gets no reply.
 pub fn answers(client: &mut Client, requests: &[Request]) -> Result<Vec<(ReplyHeader, Vec<u8>)>> {
     replies(client.exchange(requests)?, requests.len())
 }
@@ -79,7 +80,8 @@ pub(crate) fn replies(items: Vec<Item>, wanted: usize) -> Result<Vec<(ReplyHeade
     Ok(replies)
 }
 
-/// The first differences of two trees, for a message; `None` if there are none.
+/// The first differences between two trees, formatted for an error message, or `None` if the trees
+/// are equal.
 #[must_use]
 pub fn difference(left: &Tree, right: &Tree) -> Option<String> {
     let paths = left.keys().chain(right.keys().filter(|path| !left.contains_key(*path)));

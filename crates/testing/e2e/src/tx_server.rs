@@ -1,4 +1,4 @@
-//! A process of `quorate tx serve`, and the commands that go with it.
+//! A `quorate tx serve` process and the related commands.
 
 use crate::servers::{cache, free_port, ours, repository};
 use anyhow::{Context, Result, ensure};
@@ -7,12 +7,12 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 use tempfile::NamedTempFile;
 
-/// A server that ends when it is dropped.
+/// A server that is killed on drop.
 #[derive(Debug)]
 pub struct TxServer {
-    /// Its process.
+    /// The server's process.
     pub process: Child,
-    /// Where its API is: `127.0.0.1:PORT`.
+    /// The address of the HTTP API: `127.0.0.1:PORT`.
     pub address: String,
     command: Command,
     servers: String,
@@ -20,11 +20,11 @@ pub struct TxServer {
 }
 
 impl TxServer {
-    /// Starts `tx`, which is `quorate tx` of some release, with the text of a file of databases. Its
-    /// session ends 4 s after it does.
+    /// Starts `tx`, the `quorate tx` command of any release. `databases` is the contents of the
+    /// databases file. The server's session expires 4 s after the process exits.
     ///
     /// # Errors
-    /// If it does not listen in time.
+    /// If the server does not listen in time.
     pub fn start(
         mut tx: Command,
         servers: &str,
@@ -56,7 +56,7 @@ impl TxServer {
         format!("http://{}", self.address)
     }
 
-    /// Kills it, and starts it again at the same address.
+    /// Kills the server and restarts it at the same address.
     ///
     /// # Errors
     /// If it does not listen in time.
@@ -77,7 +77,8 @@ impl TxServer {
         Ok(())
     }
 
-    /// Runs `quorate tx` with its ensemble and databases. Returns whether it succeeded, and its output.
+    /// Runs `quorate tx` with this server's ensemble and databases. Returns whether it succeeded,
+    /// and its output.
     ///
     /// # Errors
     /// If it cannot be started.
@@ -96,7 +97,8 @@ impl Drop for TxServer {
     }
 }
 
-/// A program of `interop/transactions`, with the database drivers and the package `quorate`.
+/// A command that runs a Python program from `interop/transactions`, with the database drivers and
+/// the `quorate` package available.
 ///
 /// # Errors
 /// If the drivers are not installed.

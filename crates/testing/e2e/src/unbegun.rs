@@ -1,9 +1,9 @@
-//! Removes log files without a header, with which ZooKeeper refuses to start. They remain if it is
-//! killed between creating a log and writing the header.
+//! Removes log files without a header, which prevent ZooKeeper from starting. Such a file remains
+//! if ZooKeeper is killed between creating a log and writing its header.
 //!
-//! On such a directory ZooKeeper never starts again (3.8.0: `EOFException` in
-//! `FileTxnIterator.inStreamCreated`), until an operator removes the file, which holds nothing.
-//! Tests that kill servers often meet that now and then. Our server starts with such files.
+//! ZooKeeper then fails at every start (3.8.0: `EOFException` in `FileTxnIterator.inStreamCreated`)
+//! until an operator removes the file, which holds no data. Tests that kill servers often hit this
+//! occasionally. Our server starts despite such files.
 
 use crate::servers::Kind;
 use anyhow::{Context, Result};
@@ -11,7 +11,7 @@ use std::fs;
 use std::io::ErrorKind;
 use std::path::Path;
 
-/// The size of a log's header: the magic number, the version and the number of the database.
+/// The size of a log header: the magic number, the version and the database id.
 const HEADER_SIZE: u64 = 16;
 
 /// Removes such files from the data directory of a server that is about to start, if this kind of

@@ -1,4 +1,4 @@
-//! A small file system in memory that a server can fill up.
+//! A small in-memory file system (tmpfs) that a server can fill up.
 
 use anyhow::{Result, ensure};
 use std::path::Path;

@@ -1,12 +1,12 @@
-//! Wakes servers of ZooKeeper 3.8.0 that have missed a commit.
+//! Wakes ZooKeeper 3.8.0 servers that have missed a commit.
 //!
-//! In that version, a member can miss that a transaction is committed if it checks its queue at the
-//! same moment. It then sleeps until any other request arrives, so the request of a single client
-//! is never answered (ZOOKEEPER-4537, fixed in 3.8.1). On a busy machine, tests with one client
-//! meet that. This module sends the other request.
+//! In that version, a member can miss a commit that arrives just as the member checks its queue. It
+//! then sleeps until another request arrives, so a lone client never gets its response
+//! (ZOOKEEPER-4537, fixed in 3.8.1). Single-client tests hit this on a busy machine. This module
+//! sends the extra request.
 //!
-//! Invariant: servers of any other kind are never woken. If one of them forgets a reply, the test
-//! must fail.
+//! Invariant: no other kind of server is ever woken. If such a server drops a reply, the test must
+//! fail.
 
 use crate::raw::framed;
 use crate::servers::Kind;
@@ -18,7 +18,7 @@ use std::sync::{LazyLock, Mutex, PoisonError};
 use std::time::Duration;
 use wire::{ConnectRequest, OpCode, RequestHeader};
 
-/// The silence after which a server is woken.
+/// How long a server may be silent before it is woken.
 pub(crate) const SILENCE_TIME_MAX: Duration = Duration::from_secs(1);
 /// The timeout of the session that wakes a server, in ms.
 const TIMEOUT_MS: i32 = 1_000;
@@ -40,7 +40,7 @@ pub(crate) fn may_sleep(address: SocketAddr) -> bool {
     SLEEPERS.lock().unwrap_or_else(PoisonError::into_inner).contains(&address)
 }
 
-/// Wakes the server at this address: opens and closes a session. The answer does not matter.
+/// Wakes the server at this address by opening and closing a session. The response is ignored.
 pub(crate) fn wake(address: SocketAddr) {
     let Ok(mut stream) = TcpStream::connect_timeout(&address, SILENCE_TIME_MAX) else { return };
     let hello = ConnectRequest {

@@ -1,5 +1,5 @@
-//! Clients that write one node again and again. Each has a connection to one member, and connects
-//! again at once after an error. They record when each write was due, and when it was acknowledged.
+//! Clients that write one node in a loop. Each connects to one member and reconnects immediately
+//! after an error. They record when each write was scheduled and when it was acknowledged.
 
 use crate::ensemble::Ensemble;
 use crate::play::Client;
@@ -12,18 +12,18 @@ use std::thread;
 use std::time::{Duration, Instant};
 use wire::OpCode;
 
-/// The time between two attempts to connect, and between two checks of what clients have done.
+/// The interval between connection attempts, and between checks of the clients' progress.
 pub const RETRY_INTERVAL: Duration = Duration::from_millis(2);
 
-/// When an acknowledged write was due, and when it was acknowledged.
+/// When an acknowledged write was scheduled, and when it was acknowledged.
 pub type Written = (Instant, Instant);
 
 /// When a writer sends its next write.
 #[derive(Clone, Copy, Debug)]
 pub enum Pace {
-    /// As soon as the last one is acknowledged.
+    /// As soon as the previous write is acknowledged.
     AtOnce,
-    /// This long after the last one was due, whether that is acknowledged or not.
+    /// This long after the previous write was scheduled, whether or not it was acknowledged.
     Every(Duration),
 }
 
@@ -35,7 +35,7 @@ pub struct Writer {
 }
 
 impl Writer {
-    /// Sets the data of the node at `path` by way of member `n`, until `stop`.
+    /// Repeatedly sets the data of the node at `path` through member `n`, until `stop` is set.
     #[must_use]
     pub fn start(
         ensemble: &Ensemble,
@@ -56,7 +56,7 @@ impl Writer {
         writer
     }
 
-    /// Waits until the thread has ended. It notices the stop at its next write.
+    /// Waits until the thread has exited. The thread checks the stop flag before each write.
     pub fn end(&self) {
         while !self.ended.load(Ordering::SeqCst) {
             thread::sleep(RETRY_INTERVAL);
@@ -68,8 +68,8 @@ impl Writer {
         self.written.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The time from `at` until the first write was acknowledged that was due after `at`; `None` if
-    /// there is none yet.
+    /// The time from `at` to the acknowledgement of the first write scheduled after `at`, or `None`
+    /// if there is no such write yet.
     #[must_use]
     pub fn recovered(&self, at: Instant) -> Option<Duration> {
         let written = self.written();
@@ -87,7 +87,7 @@ impl Writer {
         after.windows(2).map(|pair| pair[1].1.duration_since(pair[0].1)).max()
     }
 
-    /// The time that each acknowledged write took that was due between `from` and `to`.
+    /// The latency of each acknowledged write that was scheduled between `from` and `to`.
     #[must_use]
     pub fn latencies(&self, from: Instant, to: Instant) -> Vec<Duration> {
         let written = self.written();

@@ -1,4 +1,4 @@
-//! Replication between members, ours and ZooKeeper's, with and without faults.
+//! Replication between Quorate and ZooKeeper members, with and without faults.
 
 mod crash;
 mod divergence;

@@ -1,4 +1,4 @@
-//! Tests with real server processes, ZooKeeper's and ours. Each module begins with what it tests.
+//! Tests with real ZooKeeper and Quorate processes. Each module's doc comment says what it tests.
 
 mod compatibility;
 mod ensembles;

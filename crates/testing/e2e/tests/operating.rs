@@ -1,4 +1,4 @@
-//! What operators do: administration, backups, reconfiguration and upgrades.
+//! Operating procedures: administration, backups, reconfiguration and upgrades.
 
 pub(crate) mod admin;
 mod audit;

@@ -1,4 +1,4 @@
-//! Transactions over real databases: money that must not get lost, clients in Python, and operators.
+//! Transactions over real databases: the bank workload, Python clients, and operator commands.
 
 use anyhow::{Context, Result, ensure};
 use e2e::bank::{self, Tellers};
@@ -40,7 +40,7 @@ struct Setting {
     postgres: Database,
     shop: Database,
     ensemble: Server,
-    /// Where the Python programs run a service.
+    /// The port on which the Python programs run a service.
     service: u16,
 }
 
@@ -79,7 +79,7 @@ impl Setting {
     }
 }
 
-/// Waits until `quorate tx list` succeeds or fails as wanted, and prints this text.
+/// Waits until `quorate tx list` succeeds or fails as expected, with `part` in its output.
 fn lists(server: &TxServer, is_clean: bool, part: &str) -> Result<String> {
     let began = Instant::now();
     loop {
@@ -154,7 +154,7 @@ fn the_list_claims_no_more_than_it_has_seen() -> Result<()> {
     lists(&server, false, "not checked: shop")?;
     setting.shop.start_again()?;
 
-    // Its service is gone when the transaction commits.
+    // The step's service is down when the transaction commits.
     setting.run("abandon.py", &server, &[&setting.service.to_string(), "step"])?;
     let text = lists(&server, false, "the confirm of step stock is stuck")?;
     let id = text.lines().find_map(|line| line.split_once(": the confirm")).context("a line")?.0;
@@ -173,7 +173,7 @@ fn what_the_previous_release_left_in_doubt_is_recovered() -> Result<()> {
     let mut previous = Command::new(cache()?.join("previous-release/quorate"));
     previous.arg("tx");
     let old = setting.serve(previous)?;
-    // The program kills the server with one transaction decided, and one only prepared.
+    // The program kills the server when one transaction is decided and another is only prepared.
     let (port, pid) = (setting.service.to_string(), old.process.id().to_string());
     setting.run("abandon.py", &old, &[&port, &pid])?;
     ensure!(setting.shop.run("XA RECOVER")?.lines().count() == 2);

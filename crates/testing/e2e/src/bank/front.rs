@@ -1,4 +1,4 @@
-//! What stands between Python tellers and the databases: two servers of the API, PgBouncer, and a
+//! The components between Python tellers and the databases: two API servers, PgBouncer, and a
 //! synchronous standby that is promoted from time to time.
 
 use crate::servers::{free_port, ours};
@@ -28,7 +28,7 @@ impl Front {
             .iter()
             .try_for_each(|one| one.run("SELECT pg_reload_conf()").map(drop))?;
         let bouncer = Some(Bouncer::start(postgres, bouncer_port)?);
-        // One server goes through the pooler, and the other one has the standby first in its list.
+        // One server connects through the pooler. The other lists the standby as its first host.
         let both = format!("127.0.0.1:{},127.0.0.1:{}", standby.port(), postgres.port());
         let start = |hosts: &str| {
             let branch = mariadb.parameters("bank");
@@ -50,7 +50,8 @@ impl Front {
         Ok(teller)
     }
 
-    /// Kills a server, makes one lose its session, or fails over. The first three times it does each.
+    /// Kills a server, makes a server lose its session, or fails PostgreSQL over. The first three
+    /// calls inject one of each.
     pub(super) fn strike(
         &mut self,
         count: usize,
@@ -79,7 +80,7 @@ impl Front {
             sleep(Duration::from_millis(50));
         }
         postgres.kill()?;
-        // The servers meet the standby before it is promoted.
+        // The servers connect to the standby before it is promoted.
         self.bouncer = None;
         self.bouncer = Some(Bouncer::start(&self.standby, self.bouncer_port)?);
         sleep(Duration::from_secs(1));
@@ -89,7 +90,7 @@ impl Front {
         Ok(())
     }
 
-    /// Waits until the servers have finished everything.
+    /// Waits until the servers have resolved all transactions.
     pub(super) fn recover(&self, time: Duration) -> Result<()> {
         let began = Instant::now();
         loop {

@@ -1,24 +1,24 @@
-//! Moves money between PostgreSQL and MariaDB while everything around it fails.
+//! Transfers money between PostgreSQL and MariaDB while faults are injected into every component.
 
 use anyhow::{Result, bail};
 use clap::Parser;
 use e2e::bank::Tellers;
 use std::time::Duration;
 
-/// Tellers move money between two databases, while tellers, databases and members of the ensemble are
-/// killed and stand still. In the end the sum must be the same, and every answer true.
+/// Transfers money between two databases while tellers, databases and ensemble members are killed
+/// and paused. At the end, the total must be unchanged and every reported outcome must be correct.
 #[derive(Parser)]
 struct Arguments {
-    /// How long, in seconds
+    /// Duration of the run in seconds
     #[arg(long, default_value_t = 600)]
     seconds: u64,
-    /// Which faults happen
+    /// Seed that selects the faults
     #[arg(long, default_value_t = 1)]
     seed: u64,
     /// Use the Python client and two servers, with PgBouncer and failovers
     #[arg(long)]
     python: bool,
-    /// Be a teller: a number, the ensemble, and the parameters of both databases
+    /// Run as a teller; takes its number, the ensemble, and the parameters of both databases
     #[arg(long, num_args = 4, hide = true)]
     teller: Vec<String>,
 }

@@ -1,4 +1,4 @@
-//! Compares a server with ZooKeeper, by random programs or by one from a file.
+//! Compares a server with ZooKeeper, using random programs or a program from a file.
 
 use anyhow::{Context, Result};
 use clap::Parser;
@@ -16,7 +16,7 @@ struct Arguments {
     /// Number of requests to send to each server.
     #[arg(long, default_value_t = 20_000)]
     requests: usize,
-    /// Seed of the first random program; later programs have the numbers after it.
+    /// Seed of the first random program; later programs use consecutive seeds.
     #[arg(long, default_value_t = 1)]
     seed: u64,
     /// Version of ZooKeeper to compare with: 3.8 or 3.9.
@@ -28,14 +28,13 @@ struct Arguments {
     /// File with a program to run instead of random ones.
     #[arg(long)]
     program: Option<PathBuf>,
-    /// Configuration of both servers for `--program`: extended (quotas, nodes with a time to live)
-    /// or plain.
+    /// Configuration of both servers for `--program`: extended (quotas, TTL znodes) or plain.
     #[arg(long, default_value = "extended")]
     profile: String,
-    /// If the servers differ, look for the smallest program that shows it.
+    /// If the servers differ, search for the smallest program that reproduces the difference.
     #[arg(long)]
     shrink: bool,
-    /// Print the program of `--seed`, and run nothing.
+    /// Print the program generated from `--seed` without running it.
     #[arg(long)]
     print: bool,
     /// Run `--program` on the server under test alone, and print what its clients see.
@@ -95,7 +94,7 @@ fn run_file(campaign: &Campaign, arguments: &Arguments, path: &PathBuf) -> Resul
     Ok(ExitCode::FAILURE)
 }
 
-/// How many programs pass between two lines of progress.
+/// The number of programs between two progress lines.
 const PROGRESS_EVERY: usize = 50;
 
 fn run_campaign(campaign: &Campaign) -> Result<ExitCode> {

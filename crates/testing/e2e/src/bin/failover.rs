@@ -1,4 +1,4 @@
-//! Measures how long clients of an ensemble wait for their writes when a member is lost.
+//! Measures how long clients' writes stall when an ensemble member fails.
 
 use anyhow::Result;
 use clap::Parser;
@@ -6,28 +6,29 @@ use e2e::recovery::{Loss, Subject, middle_and_worst};
 use e2e::servers::{Config, Kind};
 use std::time::Duration;
 
-/// Loses members of three-member ensembles under load, again and again, and prints how long the
-/// first and the last client had to wait until they could write again. Needs root.
+/// Repeatedly fails members of three-member ensembles under load, and prints how long the first and
+/// the last client had to wait before they could write again. Requires root.
 #[derive(Parser)]
 struct Arguments {
     /// Servers to measure, one ensemble after the other: quorate, raft (Quorate over Raft), java38
     /// or java39 (ZooKeeper).
     #[arg(long, value_delimiter = ',', default_value = "quorate,java38")]
     kinds: Vec<String>,
-    /// Ways to lose a member: kill, pause, cut (from the network) or stop (SIGTERM) the leader, or
-    /// kill a follower and start it again.
+    /// Failures to inject: kill, pause, cut (from the network) or stop (SIGTERM) the leader, or
+    /// follower (kill and restart a follower).
     #[arg(long, value_delimiter = ',', default_value = "kill,pause,cut,stop,follower")]
     losses: Vec<String>,
-    /// Number of times that each loss is repeated.
+    /// Number of times to repeat each failure.
     #[arg(long, default_value_t = 3)]
     rounds: usize,
-    /// Number of clients at each member.
+    /// Number of clients per member.
     #[arg(long, default_value_t = 2)]
     clients: usize,
-    /// `tickTime` in ms. `syncLimit` is 5, so members give up a silent leader after five ticks.
+    /// `tickTime` in ms. `syncLimit` is 5, so followers time out on a silent leader after five
+    /// ticks.
     #[arg(long, default_value_t = 2000)]
     tick: u32,
-    /// More lines for `zoo.cfg`, for example `quorate.totem.transport=udp`.
+    /// Extra lines for `zoo.cfg`, for example `quorate.totem.transport=udp`.
     #[arg(long, value_delimiter = ',')]
     lines: Vec<String>,
 }

@@ -1,5 +1,5 @@
-//! Measures how latencies and memory change when a member joins and fetches a tree of a million
-//! nodes.
+//! Measures how latency and memory use change when a member joins and fetches a tree of a million
+//! znodes.
 
 use anyhow::Result;
 use clap::Parser;
@@ -7,21 +7,21 @@ use e2e::joining::{Joined, Plan, join};
 use e2e::servers::{Config, Kind};
 use std::time::Duration;
 
-/// Starts the third of three members with an empty directory while clients write, and prints the
-/// latencies of the writes and the memory of the members.
+/// Starts the third of three members with an empty data directory while clients write, and prints
+/// the write latencies and each member's memory use.
 #[derive(Parser)]
 struct Arguments {
     /// Servers to measure, one ensemble after the other: quorate, raft (Quorate over Raft), java38
     /// or java39 (ZooKeeper).
     #[arg(long, value_delimiter = ',', default_value = "quorate,java38")]
     kinds: Vec<String>,
-    /// Size of the tree in thousands of nodes, each with 100 bytes of data.
+    /// Size of the tree in thousands of znodes, each with 100 bytes of data.
     #[arg(long, default_value_t = 1000)]
     thousands: usize,
     /// Number of clients that write.
     #[arg(long, default_value_t = 10)]
     clients: usize,
-    /// Writes per second of all clients together.
+    /// Total writes per second across all clients.
     #[arg(long, default_value_t = 1000)]
     rate: u32,
     /// Seconds of load before the third member starts, and again after it has joined.

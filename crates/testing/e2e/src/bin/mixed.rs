@@ -1,4 +1,4 @@
-//! A long run of an ensemble under load. Its members are Quorate's, ZooKeeper's, or some of each.
+//! A soak test of an ensemble under load. Members run Quorate, ZooKeeper, or a mix of both.
 
 use anyhow::Result;
 use clap::Parser;
@@ -7,8 +7,8 @@ use e2e::servers::Kind;
 use std::time::{Duration, Instant};
 use wire::quorum::PeerType;
 
-/// Kills, pauses and starts members of an ensemble under load, and checks that nothing is lost that
-/// was acknowledged to a client.
+/// Kills, pauses and restarts members of an ensemble under load, and checks that no acknowledged
+/// write is lost.
 #[derive(Parser)]
 struct Arguments {
     /// Minutes to run.
@@ -21,7 +21,7 @@ struct Arguments {
     #[arg(long, default_value_t = 0)]
     observers: usize,
     /// Servers that members may run: quorate, raft (Quorate over Raft), java38 or java39
-    /// (ZooKeeper). With more than one, a member that was killed starts again as any of them.
+    /// (ZooKeeper). With more than one, a killed member restarts as any of them.
     #[arg(long, value_delimiter = ',', default_value = "quorate,java38")]
     kinds: Vec<String>,
     /// Seed of the load and of the faults.

@@ -1,4 +1,4 @@
-//! Measures how long writes stop when members of an ensemble reach each other only in part.
+//! Measures how long writes are unavailable during partial network partitions of an ensemble.
 
 use anyhow::Result;
 use clap::Parser;
@@ -6,12 +6,12 @@ use e2e::outages::outage;
 use e2e::servers::{Config, Kind};
 use sim_kit::damage::Damage;
 
-/// Breaks some of the connections between real members, in network namespaces, and prints for how
-/// long nobody could write. Needs root.
+/// Breaks some of the connections between real members in network namespaces, and prints how long
+/// no client could write. Requires root.
 #[derive(Parser)]
 struct Arguments {
-    /// Servers to measure: quorate, raft, paxos or totem (Quorate over these), java38 or java39
-    /// (ZooKeeper).
+    /// Servers to measure: quorate; raft, paxos or totem (Quorate over that engine); java38 or
+    /// java39 (ZooKeeper).
     #[arg(long, value_delimiter = ',', default_value = "quorate,raft,paxos")]
     kinds: Vec<String>,
 }

@@ -1,4 +1,4 @@
-//! A long run of an ensemble whose members are cut off from each other, killed and paused.
+//! A soak test of an ensemble whose members are partitioned, killed and paused.
 
 use anyhow::Result;
 use checker::registers::Reads;
@@ -8,43 +8,44 @@ use e2e::registers::Shape;
 use e2e::servers::Kind;
 use std::time::Duration;
 
-/// Cuts members off from each other, kills and pauses them, while clients log what they see. Then
-/// checks that writes are linearizable, that no session sees an older state than before, and that
-/// watch events come in time. Needs root.
+/// Partitions, kills and pauses members while clients record a history. Then checks that writes are
+/// linearizable, that no session sees an older state than before, and that watch events arrive in
+/// time. Requires root.
 #[derive(Parser)]
 struct Arguments {
     /// Minutes to run.
     #[arg(long, default_value_t = 10)]
     minutes: u64,
-    /// Least number of requests that must be answered in the whole run.
+    /// Minimum number of requests that must get a response in the whole run.
     #[arg(long, default_value_t = 100_000)]
     operations: usize,
-    /// Seconds until a history ends and is checked. Then the next one begins, with the next seed.
+    /// Seconds to record each history before it is checked. The next history uses the next seed.
     #[arg(long, default_value_t = 120)]
     seconds: u64,
-    /// Server of each member, one for each: quorate, raft (Quorate over Raft), java38 or java39
+    /// Server to run, one per member: quorate, raft (Quorate over Raft), java38 or java39
     /// (ZooKeeper).
     #[arg(long, value_delimiter = ',', default_value = "quorate,quorate,quorate")]
     kinds: Vec<String>,
-    /// More lines for `zoo.cfg`, for example `quorate.leaseDriftPercent=5`.
+    /// Extra lines for `zoo.cfg`, for example `quorate.leaseDriftPercent=5`.
     #[arg(long, value_delimiter = ',')]
     lines: Vec<String>,
-    /// Number of clients in the network of each member.
+    /// Number of clients in each member's network namespace.
     #[arg(long, default_value_t = 4)]
     clients: usize,
     /// Number of groups of three registers. A multi writes to registers of one group.
     #[arg(long, default_value_t = 8)]
     groups: usize,
-    /// Percentage of the packets between members that are lost all the time. Needs nftables.
+    /// Constant packet loss between members, in percent. Requires nftables.
     #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u8).range(..100))]
     loss: u8,
     /// Seed of the first history.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Ask servers for linearizable reads, and check that all reads are linearizable.
+    /// Request linearizable reads from the servers, and check that all reads are linearizable.
     #[arg(long)]
     linearizable_reads: bool,
-    /// Check that all reads are linearizable without asking servers for that. The run must fail.
+    /// Check that all reads are linearizable without requesting linearizable reads. The run must
+    /// fail.
     #[arg(long)]
     strict: bool,
 }

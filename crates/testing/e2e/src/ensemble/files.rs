@@ -9,17 +9,18 @@ use std::process::Command;
 use wire::quorum::PeerType;
 
 impl Ensemble {
-    /// Lets member `n`'s file have the server lines of these members only, from its next start on.
+    /// From its next start, member `n`'s `zoo.cfg` has server lines for only these members.
     pub fn list(&mut self, n: usize, members: &[usize]) {
         self.members[n].listed = Some(members.to_vec());
     }
 
-    /// Runs member `n` with another build of our server from its next start on; `None` for this one.
+    /// From its next start, member `n` runs another build of our server. `None` selects the current
+    /// build.
     pub fn set_binary(&mut self, n: usize, binary: Option<PathBuf>) {
         self.members[n].binary = binary;
     }
 
-    /// The line by which files list member `n`.
+    /// The server line for member `n` in `zoo.cfg`.
     #[must_use]
     pub fn server_line(&self, n: usize) -> String {
         let member @ Member { quorum_port, election_port, role, .. } = &self.members[n];

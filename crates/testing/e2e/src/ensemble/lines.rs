@@ -1,4 +1,4 @@
-//! Lines that single members have in their `zoo.cfg`, and the ports and files that these name.
+//! Per-member `zoo.cfg` lines, and the ports and files that they name.
 
 use super::Ensemble;
 use crate::ports::lasting_port;
@@ -7,8 +7,8 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 
 impl Ensemble {
-    /// Gives these members a port on which they serve observers. Both the port and the address are
-    /// the same for all, so only one of them can do so at a time.
+    /// Gives these members a port on which they serve observers. They all share one address and
+    /// port, so only one of them can serve observers at a time.
     ///
     /// # Errors
     /// If no port is free.
@@ -18,19 +18,19 @@ impl Ensemble {
         Ok(self)
     }
 
-    /// Adds a line to one member's `zoo.cfg`, from its next start on. It replaces an earlier one of
-    /// the same key.
+    /// Adds a line to one member's `zoo.cfg`, effective at its next start. It overrides an earlier
+    /// line with the same key.
     pub fn configure(&mut self, n: usize, line: &str) {
         self.members[n].lines.push(line.to_owned());
     }
 
-    /// Sets an environment variable of one member, from its next start on.
+    /// Sets an environment variable for one member, effective at its next start.
     pub fn set_variable(&mut self, n: usize, name: &str, value: &str) {
         self.members[n].variables.push((name.to_owned(), value.to_owned()));
     }
 
-    /// Makes member `n` look for member `other` at ports that no process uses, from its next start on.
-    /// `other` can still dial `n`.
+    /// From its next start, member `n` dials member `other` at unused ports. `other` can still dial
+    /// `n`.
     ///
     /// # Errors
     /// If no port is free.
@@ -66,7 +66,8 @@ impl Ensemble {
         self
     }
 
-    /// The file that says whether this one of two members may go on without the other.
+    /// The file that says whether this member of a two-member ensemble may continue without the
+    /// other.
     #[must_use]
     pub fn oracle(&self, n: usize) -> PathBuf {
         self.directory.path().join(format!("{}.oracle", n + 1))

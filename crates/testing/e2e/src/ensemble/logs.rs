@@ -6,11 +6,11 @@ use std::fs;
 use std::path::PathBuf;
 use std::thread;
 
-/// The most lines of each member's log that a test prints at its end.
+/// The maximum number of lines of each member's log that a test prints when it ends.
 const LINES_PRINTED: usize = 30;
 
 impl Ensemble {
-    /// What a member has logged so far, at all its starts.
+    /// A member's log output so far, across all restarts.
     ///
     /// # Errors
     /// If the log cannot be read.
@@ -30,16 +30,16 @@ impl Ensemble {
         Ok(kept)
     }
 
-    /// Prints the ends of the logs, and keeps copies after a panic, so that a person can find the
-    /// cause of a failure.
+    /// Prints the last lines of each log, and keeps copies after a panic, to help diagnose a
+    /// failure.
     pub(super) fn leave_logs(&self) {
         if thread::panicking()
             && let Ok(kept) = self.keep_logs()
         {
             eprintln!("the members' logs are in {}", kept.display());
         }
-        // A test that returns an error has not panicked yet, so tests always print the ends. The
-        // test runner shows them only if the test fails.
+        // A test that returns an error has not panicked yet, so tests always print the last lines.
+        // The test runner shows them only if the test fails.
         if thread::current().name().is_some_and(|name| name != "main") {
             self.indices().for_each(|n| self.print_end_of_log(n));
         }

@@ -1,8 +1,7 @@
-//! Makes programs from seeds.
+//! Generates programs from seeds.
 //!
-//! The generator only keeps track of which clients are connected. Whether a request succeeds is
-//! left to chance. There are few paths, so requests of different clients often concern the same
-//! node.
+//! The generator tracks only which clients are connected. Whether a request succeeds is left to
+//! chance. The set of paths is small, so requests of different clients often target the same znode.
 
 mod pools;
 mod requests;
@@ -16,10 +15,10 @@ use wire::OpCode;
 /// The set of requests that both servers of a comparison treat in the same way.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Dialect {
-    /// For comparisons with 3.8, which does not answer a check outside of a multi, and handles null
-    /// paths and broken multis in its own way.
+    /// For comparisons with 3.8, which does not respond to a check outside a multi, and handles
+    /// null paths and malformed multis differently.
     Since38,
-    /// For servers that all behave as 3.9.
+    /// For servers that all behave like 3.9.
     Since39,
 }
 
@@ -31,7 +30,7 @@ impl Dialect {
         if old(left) || old(right) { Dialect::Since38 } else { Dialect::Since39 }
     }
 
-    /// Numbers of operations that servers refuse by closing the connection.
+    /// Opcodes that servers reject by closing the connection.
     fn fatal_operations(self) -> &'static [i32] {
         const ALL: &[i32] = &[13, 0, 10, 999, -1, 23, 108, 99, i32::MIN];
         match self {
@@ -41,14 +40,14 @@ impl Dialect {
     }
 }
 
-/// The state of a program in the making.
+/// The state of a program that is being generated.
 #[derive(Debug)]
 pub struct Generator {
     rng: Rng,
     dialect: Dialect,
-    /// Whether the program sets quotas. The reference compares a write with the usage that is
-    /// applied at that moment, so it may let a pipelined write pass or not. A burst therefore ends
-    /// with its first write.
+    /// Whether the program sets quotas. The reference checks a write against the usage applied at
+    /// that moment, so it may or may not accept a pipelined write. A burst therefore ends with its
+    /// first write.
     quotas: bool,
     /// For each client, whether it has a connection, and whether it ever had a session.
     clients: Vec<Presence>,
@@ -60,17 +59,17 @@ struct Presence {
     session: bool,
 }
 
-/// The least and the most steps of a program after its clients are connected.
+/// The minimum and maximum number of steps in a program after its clients have connected.
 const STEPS: (u64, u64) = (30, 80);
-/// The least and the most requests of a burst.
+/// The minimum and maximum number of requests in a burst.
 const BURST_SIZE: (u64, u64) = (1, 36);
 /// The percentage of programs that set quotas.
 const QUOTAS_PERCENT: u64 = 20;
-/// One in this many programs restarts its server, in turn with SIGTERM and with SIGKILL. More would
-/// be slow: a restart takes as long as thousands of requests.
+/// One in this many programs restarts its server, alternating between SIGTERM and SIGKILL. More
+/// restarts would be slow: each takes as long as thousands of requests.
 const RESTART_ONE_IN: u64 = 16;
 
-/// Makes the program of a seed. The same seed and dialect always give the same one.
+/// Generates the program for a seed. The same seed and dialect always give the same program.
 #[must_use]
 pub fn program(seed: u64, dialect: Dialect) -> Program {
     let mut rng = Rng::new(seed);
@@ -189,7 +188,8 @@ impl Generator {
         Step::Burst { slot, requests: self.requests(count) }
     }
 
-    /// Makes at most `count` requests, so that the replies depend on nothing but their order.
+    /// Generates at most `count` requests, stopping early so that the replies depend only on the
+    /// request order.
     fn requests(&mut self, count: u64) -> Vec<Request> {
         let mut requests = Vec::new();
         for _ in 0..count {
@@ -218,9 +218,9 @@ impl Generator {
         Step::Connect { slot, hello, requests }
     }
 
-    /// Connects a client that has no connection, or tries to in a way that the server refuses. Such
-    /// ways are never tried while the session has a connection, which the reference would end
-    /// first.
+    /// Connects a client that has no connection, or makes an attempt that the server refuses. Such
+    /// attempts are never made while the session has a connection, because the reference would
+    /// close that connection first.
     fn reconnect(&mut self, slot: Slot) -> Step {
         let mut hello = Hello::new_session();
         hello.again = self.clients[slot].session && self.rng.percent(80);
@@ -278,8 +278,7 @@ impl Generator {
         Step::Burst { slot, requests: vec![request] }
     }
 
-    /// Bytes that make a server close the connection: lengths that no frame has, and headers that
-    /// end early.
+    /// Bytes that make a server close the connection: invalid frame lengths and truncated headers.
     fn garbage(&mut self) -> Vec<u8> {
         self.rng
             .pick::<&[u8]>(&[
@@ -295,7 +294,7 @@ impl Generator {
             .to_vec()
     }
 
-    /// Sends first bytes on a new connection that do not ask for a session.
+    /// Opens a new connection and sends bytes that are not a connect request.
     fn stray(&mut self) -> Step {
         let bytes = self.rng.pick::<&[u8]>(&[
             b"",
@@ -318,9 +317,9 @@ impl Generator {
     }
 }
 
-/// Whether requests that follow at once may see another state than later ones. There are two cases
-/// in the reference: it shows an access list only once that is applied, and while it refuses some
-/// multis, requests see the effects of their first operations.
+/// Whether requests pipelined directly after this one may see a different state than later
+/// requests. The reference has two such cases: an ACL is visible only once it is applied, and while
+/// the reference rejects some multis, requests see the effects of their first operations.
 fn is_seen_late(request: &Request) -> bool {
     request.opcode() == Some(OpCode::SetAcl)
         || request.values.iter().any(|value| match value {
@@ -339,13 +338,14 @@ fn is_seen_late(request: &Request) -> bool {
         })
 }
 
-/// Whether a value is null that the reference needs as a text: only data, the second value, may be
-/// null.
+/// Whether a value that the reference needs as a string is null. Only the data, the second value,
+/// may be null.
 fn has_null_text(operation: &Request) -> bool {
     operation.values.iter().enumerate().any(|(at, value)| at != 1 && *value == Value::Null)
 }
 
-/// Whether a create has flags that are no mode, or a mode that its operation does not have.
+/// Whether a create has flags that are not a valid mode, or a mode that its opcode does not
+/// support.
 fn has_foreign_flags(operation: &Request) -> bool {
     let creates = matches!(
         operation.opcode(),

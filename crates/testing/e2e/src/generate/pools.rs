@@ -1,5 +1,5 @@
-//! The paths, access lists and contents that programs draw from. There are few of each, so that
-//! requests often concern the same node.
+//! The paths, ACLs and data that programs draw from. Each pool is small, so that requests often
+//! target the same znode.
 
 use super::{Dialect, Generator};
 use crate::program::Value;
@@ -21,7 +21,7 @@ const NUMBERED: &[&str] = &[
     "/q/s0000000001",
     "/e/s0000000000",
 ];
-/// Nodes that always exist, and one beside them.
+/// Znodes that always exist, and one sibling that does not.
 const SPECIAL: &[&str] =
     &["/", "/", "/zookeeper", "/zookeeper/quota", "/zookeeper/config", "/zookeeper/x"];
 /// Nodes that hold quotas.
@@ -35,7 +35,7 @@ const QUOTA_NODES: &[&str] = &[
 ];
 /// Nodes that quotas may limit.
 const UNDER_QUOTA: &[&str] = &["/q", "/q/a", "/q/b", "/q/c", "/q/a/b", "/a", "/a/b", "/a/c"];
-/// Texts at the edge of what is a path. Servers refuse most of them.
+/// Strings at the edge of path validity. Servers reject most of them.
 const BAD: &[&str] = &[
     "",
     "a",
@@ -67,10 +67,10 @@ const BAD: &[&str] = &[
     " ",
     "/a/ ",
 ];
-/// Beginnings of sequential names.
+/// Prefixes for sequential znodes.
 const PREFIXES: &[&str] =
     &["/a/s", "/a/", "/b/s", "/s", "/c/", "/q/s", "/e/s", "/a/b/s", "/", "/a/./", "/a//", "/nn/s"];
-/// Limits and usages as quota nodes hold them.
+/// Limits and usage in the format of quota znodes.
 const QUOTAS: &[&str] = &[
     "count=3,bytes=40=;byteHardLimit=60;countHardLimit=4",
     "count=-1,bytes=20",
@@ -80,7 +80,7 @@ const QUOTAS: &[&str] = &[
     "count=5,bytes=100",
 ];
 
-/// Entries of access lists: permissions, scheme, id.
+/// ACL entries: permissions, scheme, id.
 const ENTRIES: &[(i32, &str, &str)] = &[
     (31, "world", "anyone"),
     (1, "world", "anyone"),
@@ -136,7 +136,7 @@ impl Generator {
         Value::Text((*self.rng.pick(pool)).to_owned())
     }
 
-    /// Draws a path, which is mostly valid.
+    /// Draws a path, which is usually valid.
     pub(super) fn path(&mut self) -> Value {
         match self.rng.below(100) {
             0..72 => self.text(PATHS),
@@ -147,8 +147,8 @@ impl Generator {
         }
     }
 
-    /// Draws a path for a write. It is seldom a node that always exists: a change of these would
-    /// affect most other requests.
+    /// Draws a path for a write. It is rarely one of the built-in znodes, because changing those
+    /// would affect most other requests.
     pub(super) fn path_to_write(&mut self) -> Value {
         match self.rng.below(100) {
             0..40 if self.quotas => self.text(UNDER_QUOTA),
@@ -163,7 +163,7 @@ impl Generator {
     fn bad_path(&mut self) -> Value {
         match self.rng.below(20) {
             0 if self.dialect == Dialect::Since39 => Value::Null,
-            // Not UTF-8, and a surrogate as three bytes.
+            // Invalid UTF-8, and a surrogate encoded as three bytes.
             1 => Value::Bytes(b"/a/\xff\xfe".to_vec()),
             2 => Value::Bytes(b"/a/\xed\xa0\x80".to_vec()),
             _ => self.text(BAD),
@@ -178,8 +178,8 @@ impl Generator {
         self.text(QUOTAS)
     }
 
-    /// Draws data for a path. Nodes of quotas get what a quota holds, since the reference ends its
-    /// process on any other text there.
+    /// Draws data for a path. Quota znodes get a valid quota, since any other text there makes the
+    /// reference exit.
     pub(super) fn data_for(&mut self, path: &Value) -> Value {
         let quota = matches!(path, Value::Text(path) if path.contains("/zookeeper_"));
         if quota { self.quota() } else { self.data() }
@@ -196,7 +196,7 @@ impl Generator {
         }
     }
 
-    /// Draws an access list, which mostly permits everything.
+    /// Draws an ACL, which usually permits everything.
     pub(super) fn acl(&mut self) -> Vec<Value> {
         let entry = |(perms, scheme, id): (i32, &str, &str)| {
             [Value::Int(perms), Value::Text(scheme.to_owned()), Value::Text(id.to_owned())]
@@ -215,9 +215,9 @@ impl Generator {
         }
     }
 
-    /// Draws one to three entries, the first from `pool`, which may also repeat. For 3.8 every list
-    /// lets all clients read, since that version lets everyone ask whether a node exists and see
-    /// its events.
+    /// Draws one to three ACL entries, the first from `pool`; entries may repeat. For 3.8 every ACL
+    /// lets all clients read, since that version lets any client check whether a znode exists and
+    /// receive its events.
     fn entries(&mut self, pool: &[(i32, &str, &str)]) -> Vec<Value> {
         let count = self.rng.between(1, 3);
         let readable = self.dialect == Dialect::Since38;
@@ -249,7 +249,7 @@ impl Generator {
         }
         let mut values = vec![Value::Int(count as i32)];
         for _ in 0..count {
-            // Servers do not check the paths of watches, so any text will do, but not null.
+            // Servers do not validate watch paths, so any string except null will do.
             let path = self.path();
             values.push(if path == Value::Null { Value::Text("/a".into()) } else { path });
         }

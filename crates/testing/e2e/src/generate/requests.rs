@@ -1,8 +1,8 @@
-//! Draws requests and the operations of multis, by tables of weights.
+//! Draws requests and multi operations from weighted tables.
 //!
-//! Left out on purpose are inputs whose handling by the reference is a defect (COMPAT.md, "not
-//! copied"): createTTL and containers with the flags of another kind, deleteContainer and
-//! createSession from a client, and bodies of single writes that end early.
+//! Inputs that trigger defects in the reference are deliberately omitted (COMPAT.md, "not copied"):
+//! createTTL and containers with the flags of another mode, deleteContainer and createSession from
+//! a client, and truncated bodies of single writes.
 
 use super::{Dialect, Generator};
 use crate::program::{Request, Value};
@@ -38,8 +38,9 @@ const BURST: &[(u64, Make)] = &[
     (2, Generator::set_watches),
     (2, Generator::cut),
 ];
-/// Types of watches to check and remove. Some do not exist. 3.8 does not know the last two, and
-/// finds the others if any client has such a watch, so only the first three are used with it.
+/// Watcher types for checkWatches and removeWatches. Some are invalid. 3.8 does not support the
+/// last two, and matches the other valid types if any client has such a watch, so only the first
+/// three are used with 3.8.
 const WATCHER_TYPES: &[i32] = &[0, 6, -1, 1, 2, 3, 3, 4, 5];
 /// The operations of multis, with their weights.
 const IN_MULTI: &[(u64, Make)] = &[
@@ -51,7 +52,7 @@ const IN_MULTI: &[(u64, Make)] = &[
     (5, Generator::set_data),
     (5, Generator::check),
 ];
-/// Operations that a multi must not have, with their weights.
+/// Operations that are not allowed in a multi, with their weights.
 const NOT_IN_MULTI: &[(u64, Make)] = &[
     (1, |g| g.watching(OpCode::GetData)),
     (1, |g| g.on_path(OpCode::Sync)),
@@ -59,8 +60,8 @@ const NOT_IN_MULTI: &[(u64, Make)] = &[
     (1, |g| Request { op: 999, ..g.delete() }),
     (1, |g| Request { op: -11, ..g.delete() }),
 ];
-/// Requests that are sent with their ends cut off. They leave no trace in the log: reads, and a
-/// multi, for which the reference does allocate a zxid.
+/// Requests that are sent truncated. They leave no trace in the log: reads, and a multi, for which
+/// the reference does allocate a zxid.
 const CUT: &[(u64, Make)] = &[
     (2, |g| g.watching(OpCode::GetData)),
     (2, |g| g.watching(OpCode::Exists)),
@@ -197,7 +198,7 @@ impl Generator {
         self.with_number(op, &WATCHER_TYPES[..WATCHER_TYPES.len() - unknown])
     }
 
-    /// Draws a request to set watches again, as clients send it after they have reconnected.
+    /// Draws a setWatches request, as clients send after they reconnect.
     pub(super) fn set_watches(&mut self) -> Request {
         let offset = *self.rng.pick(&[0, 0, -1, -3, -10, -100, 50]);
         let mut values = vec![match self.rng.below(12) {
@@ -226,10 +227,10 @@ impl Generator {
         Request::new(OpCode::Multi, vec![Value::Operations(operations)])
     }
 
-    /// Whether the servers treat an operation of a multi in the same way. Two defects are not
-    /// copied: a createTTL with flags of another mode makes a plain node, and 3.9 fails over a null
-    /// access list before it has a zxid. 3.8 also answers other creates as plain ones, and finds
-    /// bad flags later.
+    /// Whether the servers treat a multi operation in the same way. Two defects are not copied: a
+    /// createTTL with the flags of another mode creates a plain znode, and 3.9 fails on a null ACL
+    /// before it assigns a zxid. 3.8 also responds to other creates as to plain creates, and
+    /// detects bad flags later.
     fn is_common_in_multi(&self, operation: &Request) -> bool {
         let null_list = operation.values.get(2) == Some(&Value::Null);
         if null_list {

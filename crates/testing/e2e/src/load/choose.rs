@@ -1,4 +1,4 @@
-//! Draws the random writes of a worker. Most succeed, but every kind of failure comes up.
+//! Draws a worker's random writes. Most succeed, but every kind of failure occurs.
 
 use super::model::Model;
 use super::op::{ACCESS_LISTS, Op};
@@ -11,7 +11,7 @@ const NODES: usize = 60;
 /// The limit for the data of a node, in bytes.
 const DATA_SIZE_MAX: u64 = 300;
 
-/// Draws the next write of a worker. `model` is the subtree that the worker expects by then.
+/// Draws a worker's next write. `model` is the subtree that the worker expects at that point.
 pub(super) fn write(
     rng: &mut Rng,
     model: &Model,
@@ -98,7 +98,7 @@ fn create(rng: &mut Rng, model: &Model) -> Op {
     Op::Create { op, path: format!("{parent}/{name}"), data: data(rng), flags, acl }
 }
 
-/// Draws the path of a node, which mostly exists.
+/// Draws the path of a znode, which usually exists.
 fn path(rng: &mut Rng, model: &Model) -> String {
     let path = (*rng.pick(&model.paths())).to_owned();
     if rng.percent(5) { format!("{path}/none") } else { path }

@@ -1,11 +1,11 @@
-//! Clients that write at random until their server ends, and then check that nothing acknowledged
-//! is lost.
+//! Clients that send random writes until their server stops, and then check that no acknowledged
+//! write is lost.
 //!
-//! Every worker has its own session and its own subtree, and sends long bursts of writes without
-//! waiting for replies. It checks each reply against its model of the subtree. If the server ends
-//! in the middle of a burst, the tree must have everything that was acknowledged, then some of the
-//! writes after that in their order, and nothing else. All workers also create sequential nodes
-//! below one shared node, to check that no number is given twice.
+//! Every worker has its own session and its own subtree, and pipelines long bursts of writes. It
+//! checks each reply against its model of the subtree. If the server stops in the middle of a
+//! burst, the tree must contain all acknowledged writes, then a prefix of the later writes, and
+//! nothing else. All workers also create sequential znodes under one shared parent, to check that
+//! no sequence number is assigned twice.
 
 mod choose;
 mod model;
@@ -28,7 +28,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use wire::OpCode;
 
-/// How a server is ended.
+/// How a server is stopped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum End {
     /// By SIGKILL.
@@ -37,14 +37,14 @@ pub enum End {
     Term,
 }
 
-/// Whether the last write of a burst may be the end of the session.
+/// Whether the last write of a burst may close the session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Closes {
     None,
     Some,
 }
 
-/// The workers, and what they found out together.
+/// The workers and their combined results.
 #[derive(Debug)]
 pub struct Load {
     /// The workers, each with a subtree of its own.
@@ -54,11 +54,11 @@ pub struct Load {
     rng: Rng,
     /// The number of writes that were acknowledged.
     pub acknowledged: usize,
-    /// The number of writes that were done although their replies never came.
+    /// The number of writes that were applied although their replies never arrived.
     pub unacknowledged: usize,
 }
 
-/// Opens a session with the rights of the superuser.
+/// Opens a session that is authenticated as the superuser.
 ///
 /// # Errors
 /// If the server does not grant it.
@@ -75,7 +75,7 @@ pub fn supervisor(address: SocketAddr) -> Result<Client> {
     Ok(client)
 }
 
-/// Reads the whole tree after a sync, so that it has everything that was acknowledged before.
+/// Reads the whole tree after a sync, so that it includes all previously acknowledged writes.
 ///
 /// # Errors
 /// If the server does not serve.
@@ -89,7 +89,7 @@ pub fn read_synced_tree(address: SocketAddr) -> Result<Tree> {
     Ok(tree)
 }
 
-/// Reads the whole tree as the server has it now.
+/// Reads the whole tree in the server's current state, without a sync.
 ///
 /// # Errors
 /// If the server does not serve.
@@ -101,11 +101,11 @@ pub fn read_tree(address: SocketAddr) -> Result<Tree> {
 }
 
 impl Load {
-    /// Creates the nodes that the workers need, and connects the workers. A quota is set on the
-    /// subtree of the first one.
+    /// Creates the znodes that the workers need, and connects the workers. The first worker's
+    /// subtree gets a quota.
     ///
     /// # Errors
-    /// If the server refuses anything of that.
+    /// If the server rejects any of these requests.
     pub fn start(address: SocketAddr, seed: u64, workers: usize, dialect: Dialect) -> Result<Load> {
         let mut client = supervisor(address)?;
         let limits = "/zookeeper/quota/w0";
@@ -136,22 +136,22 @@ impl Load {
         Ok(load)
     }
 
-    /// Connects every worker. It renews its session, or opens a new one if it had ended the old
+    /// Connects every worker. Each resumes its session, or opens a new one if it closed the old
     /// one.
     ///
     /// # Errors
-    /// If a session is lost, or an ended one still exists.
+    /// If a session is lost, or a closed session still exists.
     pub fn connect(&mut self, address: SocketAddr) -> Result<()> {
         self.workers.iter_mut().try_for_each(|worker| worker.connect(address))
     }
 
-    /// Lets every worker send a burst, and ends the server after a random number of replies.
+    /// Makes every worker send a burst, and stops the server after a random number of replies.
     ///
     /// # Errors
     /// If a reply is wrong.
     pub fn run_to_end_of(&mut self, server: &mut Server, writes: usize, end: End) -> Result<()> {
         self.send_bursts(writes, Closes::Some);
-        // The server is far ahead of the replies that are read, so it should mostly end early.
+        // The server is far ahead of the replies being read, so it should usually be stopped early.
         let most = self.rng.below((self.workers.len() * writes) as u64);
         self.read_some(most)?;
         match end {
@@ -184,7 +184,7 @@ impl Load {
         Ok(())
     }
 
-    /// Adds up what the workers have learned. No reply may be on its way.
+    /// Aggregates the workers' results. No reply may be in flight.
     fn collect(&mut self) -> Result<()> {
         for worker in &mut self.workers {
             self.acknowledged += std::mem::take(&mut worker.acknowledged);
@@ -192,7 +192,8 @@ impl Load {
         self.collect_numbers()
     }
 
-    /// Checks that no sequence number was given twice, and that the numbers rise with the zxids.
+    /// Checks that no sequence number was assigned twice, and that the numbers increase with the
+    /// zxids.
     fn collect_numbers(&mut self) -> Result<()> {
         for worker in &mut self.workers {
             for (number, zxid) in worker.drawn.drain(..) {
@@ -205,11 +206,11 @@ impl Load {
         Ok(())
     }
 
-    /// Compares the tree of the restarted server with what the workers know, and finds out which
-    /// writes were done without a reply.
+    /// Compares the restarted server's tree with the workers' models, and determines which writes
+    /// were applied without a reply.
     ///
     /// # Errors
-    /// If something acknowledged is missing, or the tree has something that no worker wrote.
+    /// If an acknowledged write is missing, or the tree contains something that no worker wrote.
     pub fn check(&mut self, tree: &Tree) -> Result<()> {
         for worker in &mut self.workers {
             self.unacknowledged += worker.settle(tree).with_context(|| worker.base.clone())?;
@@ -217,10 +218,10 @@ impl Load {
         Ok(())
     }
 
-    /// Creates one more sequential node. Its number must be above all that were acknowledged.
+    /// Creates one more sequential znode. Its number must be higher than all acknowledged numbers.
     ///
     /// # Errors
-    /// If it is not above them, or the server does not serve.
+    /// If the number is not higher, or the server does not serve.
     pub fn check_numbers(&mut self, address: SocketAddr) -> Result<()> {
         let mut client = supervisor(address)?;
         let (header, body) = tree::answers(&mut client, &[op::Op::Draw.request()])?.remove(0);
@@ -246,7 +247,7 @@ pub fn create(client: &mut Client, path: &str, data: &str) -> Result<i64> {
     Ok(header.zxid)
 }
 
-/// The request that creates a node for everyone.
+/// A request that creates a znode with an open ACL.
 #[must_use]
 pub fn creation(path: &str, data: &str) -> Request {
     let (path, data) = (path.to_owned(), data.into());

@@ -1,4 +1,4 @@
-//! The model of one worker's subtree: what it must hold, according to the replies.
+//! The model of one worker's subtree: its expected contents, according to the replies.
 
 use super::op::{Op, Outcome, access_list};
 use crate::tree::{Tree, Znode};
@@ -6,7 +6,7 @@ use jute::Writer;
 use std::collections::BTreeMap;
 use wire::{ErrorCode, OpCode};
 
-/// What is known of a node. A zxid is `None` if the write that set it had no reply.
+/// The expected state of a znode. A zxid is `None` if the write that set it got no reply.
 #[derive(Clone, Debug)]
 struct Known {
     data: Vec<u8>,
@@ -32,14 +32,14 @@ pub(super) struct Model {
 type Applied<T> = Result<T, ErrorCode>;
 
 impl Model {
-    /// A subtree that only has its root, which was created at `zxid` with open access.
+    /// A subtree with only its root, created at `zxid` with an open ACL.
     #[must_use]
     pub(super) fn new(base: &str, zxid: i64) -> Model {
         let root = Known::new(Vec::new(), 0, 0, Some(zxid));
         Model { base: base.to_owned(), nodes: BTreeMap::from([(base.to_owned(), root)]) }
     }
 
-    /// The paths of all nodes, with the root.
+    /// The paths of all znodes, including the root.
     #[must_use]
     pub(super) fn paths(&self) -> Vec<&str> {
         self.nodes.keys().map(String::as_str).collect()
@@ -51,8 +51,7 @@ impl Model {
         self.nodes.get(path).map(|node| node.version)
     }
 
-    /// Applies a write, and returns what its reply must say. `zxid` is `None` if there was no
-    /// reply.
+    /// Applies a write and returns the expected outcome. `zxid` is `None` if there was no reply.
     pub(super) fn apply(&mut self, op: &Op, session: i64, zxid: Option<i64>) -> Outcome {
         match op {
             Op::Create { path, data, flags, acl, op } => {
@@ -168,8 +167,8 @@ impl Model {
         paths.iter().for_each(|path| self.remove(path, zxid));
     }
 
-    /// Describes the first difference between a server's tree and the model. Where the model lacks
-    /// a zxid, the tree's must be above `floor`.
+    /// Describes the first difference between a server's tree and the model. Where the model has no
+    /// zxid, the tree's zxid must be above `floor`.
     #[must_use]
     pub(super) fn difference(&self, tree: &Tree, floor: i64) -> Option<String> {
         let below = format!("{}/", self.base);
@@ -185,7 +184,7 @@ impl Model {
         })
     }
 
-    /// Takes unknown zxids from a tree that agrees with the model.
+    /// Fills in unknown zxids from a tree that matches the model.
     pub(super) fn learn(&mut self, tree: &Tree) {
         for (path, known) in &mut self.nodes {
             let stat = tree[path].stat;

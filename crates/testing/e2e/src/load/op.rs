@@ -1,4 +1,4 @@
-//! The writes of a load: how they are sent, and what their replies must say.
+//! The writes of a load: their requests and their expected replies.
 
 use crate::program::{Request, Value};
 use anyhow::{Context, Result, ensure};
@@ -10,74 +10,75 @@ use wire::{Acl, Id, MultiHeader, OpCode, ReplyHeader};
 pub(super) enum Op {
     /// One of ZooKeeper's four operations that create a node.
     Create {
-        /// Which of the four it is.
+        /// The opcode of the create variant.
         op: OpCode,
         /// The path, to which the server may append a sequence number.
         path: String,
         data: Vec<u8>,
-        /// The number of the mode: persistent, ephemeral, sequential and so on.
+        /// The create mode: persistent, ephemeral, sequential and so on.
         flags: i32,
-        /// The index of the access list in [`access_list`].
+        /// The index of the ACL in [`access_list`].
         acl: usize,
     },
     /// Deletes a node.
     Delete {
         path: String,
-        /// The version that the node must have; -1 if any will do.
+        /// The expected version, or -1 for any.
         version: i32,
     },
     /// Replaces the data of a node.
     Set {
         path: String,
         data: Vec<u8>,
-        /// The version that the node must have; -1 if any will do.
+        /// The expected version, or -1 for any.
         version: i32,
     },
-    /// Replaces the access list of a node.
+    /// Replaces the ACL of a node.
     SetAcl {
         path: String,
-        /// The index of the access list in [`access_list`].
+        /// The index of the ACL in [`access_list`].
         acl: usize,
-        /// The version that the access list must have; -1 if any will do.
+        /// The expected ACL version, or -1 for any.
         version: i32,
     },
     /// Compares the version of a node. It is only used in a multi.
     Check {
         path: String,
-        /// The version that the node must have; -1 if any will do.
+        /// The expected version, or -1 for any.
         version: i32,
     },
-    /// A multi: either all of these writes are done, or none.
+    /// A multi: either all of these writes are applied, or none.
     Multi(Vec<Op>),
     /// Draws a number: creates a sequential node below the node that all workers share.
     Draw,
-    /// Deletes such a node, given by its name.
+    /// Deletes a node created by `Draw`, identified by its name.
     Return(String),
-    /// Ends the session.
+    /// Closes the session.
     Close,
 }
 
-/// What the reply to a write must say.
+/// The expected reply to a write.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Outcome {
-    /// The error with this number.
+    /// Failure with this error code.
     Failed(i32),
-    /// Success, and this path of the new node.
+    /// Success, with this path for the new node.
     Created(String),
     /// Success.
     Done,
     /// The errors of a multi, one for each operation; zeros if it succeeded.
     Multi(Vec<i32>),
-    /// Success, and some path below the shared node: the number also depends on other workers.
+    /// Success, with any path below the shared node, since the sequence number also depends on
+    /// other workers.
     Drawn,
 }
 
 /// The node under which all workers draw numbers.
 pub(super) const SHARED: &str = "/shared";
-/// The time to live of nodes that have one, in ms. It is longer than any test.
+/// The lifetime of TTL nodes, in ms. It is longer than any test.
 const TTL_MS: i64 = 86_400_000;
 
-/// Access lists that forbid nothing, so that the outcome of a write does not depend on them.
+/// ACLs that forbid nothing, so that the outcome of a write does not depend on them.
 #[must_use]
 pub(super) fn access_list(number: usize) -> Vec<Acl> {
     let mut list = Acl::open();
@@ -89,7 +90,7 @@ pub(super) fn access_list(number: usize) -> Vec<Acl> {
     list
 }
 
-/// The number of access lists that [`access_list`] has.
+/// The number of distinct ACLs that [`access_list`] returns.
 pub(super) const ACCESS_LISTS: usize = 3;
 
 fn acl_value(number: usize) -> Value {
@@ -99,7 +100,7 @@ fn acl_value(number: usize) -> Value {
 }
 
 impl Op {
-    /// The request that asks a server for this write.
+    /// The request for this write.
     #[must_use]
     pub(super) fn request(&self) -> Request {
         let text = |path: &String| Value::Text(path.clone());
@@ -138,10 +139,10 @@ impl Op {
 }
 
 impl Outcome {
-    /// Checks that a reply says this.
+    /// Checks that a reply matches this outcome.
     ///
     /// # Errors
-    /// If the reply says something else.
+    /// If the reply does not match.
     pub(super) fn judge(&self, header: ReplyHeader, body: &[u8]) -> Result<()> {
         let expected = if let Outcome::Failed(err) = self { *err } else { 0 };
         ensure!(header.err == expected, "err={}, not {expected}", header.err);

@@ -1,9 +1,9 @@
-//! The load on an ensemble, in rounds, with workers whose sessions move between servers.
+//! Runs the load on an ensemble in rounds, with workers whose sessions move between servers.
 //!
-//! In each round a fault happens while the workers send their bursts. Then every session moves to
-//! another connection, to any of the servers. After that the tree is read after a sync, and shows
-//! which of the unanswered writes were done. The sessions move first, so that no request on an old
-//! connection can still be done later.
+//! In each round a fault is injected while the workers send their bursts. Then every session moves
+//! to a new connection to a random server. After that the tree is read after a sync, which shows
+//! which unanswered writes were applied. The sessions move first so that no request on an old
+//! connection can be applied later.
 
 use super::{Closes, Load, read_synced_tree};
 use crate::ensemble::Ensemble;
@@ -16,21 +16,21 @@ use std::time::{Duration, Instant};
 
 /// The node that every server writes for itself when it starts.
 const OWN_NODE: &str = "/zookeeper/config";
-/// The most wrong digests that a server of the reference may report. When such a learner loses its
-/// leader, one thread applies the end of its log while another one still applies commits, so a few
-/// digests may be wrong, and some entries may be applied twice.
+/// The maximum number of digest mismatches that a ZooKeeper server may report. When a ZooKeeper
+/// learner loses its leader, one thread applies the tail of its log while another still applies
+/// commits, so a few digests may be wrong and some entries may be applied twice.
 const RACED_DIGESTS_MAX: u64 = 20;
 /// The longest time for which a server that has lost its leader may refuse to serve.
 const READ_TIME_MAX: Duration = Duration::from_secs(35);
 /// The time between two attempts.
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
-/// The percentage of rounds in which a worker ends its session.
+/// The percentage of rounds in which a worker closes its session.
 const CLOSES_PERCENT: u64 = 15;
 
 impl Load {
-    /// Lets every worker send a burst. `happening` runs after at most `replies_max` replies, and
-    /// then every reply is read that still arrives. After that all workers move to any of the
-    /// running servers, and the tree shows which of their writes were done.
+    /// Makes every worker send a burst. `happening` runs after at most `replies_max` replies, and
+    /// then all remaining replies are read. After that each worker moves to a random running
+    /// server, and the tree shows which writes were applied.
     ///
     /// # Errors
     /// If a reply is wrong, or a session or an acknowledged write is lost.
@@ -61,7 +61,7 @@ impl Load {
         self.move_to(&ensemble.addresses())
     }
 
-    /// Moves every worker to any of these servers.
+    /// Moves every worker to a random one of these servers.
     ///
     /// # Errors
     /// If a session is lost.
@@ -72,11 +72,11 @@ impl Load {
         Ok(())
     }
 
-    /// Compares the members while there is no load. All running members must show the same tree
-    /// with everything that was acknowledged, know every session, and have found no wrong digest.
+    /// Compares the members while there is no load. All running members must have the same tree
+    /// with all acknowledged writes, know every session, and report no digest mismatch.
     ///
     /// # Errors
-    /// If one of them does not.
+    /// If a member fails one of these checks.
     pub fn check_members(&mut self, ensemble: &Ensemble) -> Result<()> {
         self.check_trees(&sound(ensemble)?)?;
         for n in ensemble.running() {
@@ -105,8 +105,8 @@ impl Load {
     }
 }
 
-/// The addresses of the running members whose trees can be trusted: servers of the reference that
-/// report wrong digests are left out.
+/// The addresses of the running members whose trees can be trusted. ZooKeeper servers that report
+/// digest mismatches are excluded.
 fn sound(ensemble: &Ensemble) -> Result<Vec<SocketAddr>> {
     let mut addresses = Vec::new();
     for n in ensemble.running() {
@@ -119,14 +119,14 @@ fn sound(ensemble: &Ensemble) -> Result<Vec<SocketAddr>> {
     Ok(addresses)
 }
 
-/// The number of wrong digests that a server has found since its start.
+/// The number of digest mismatches that a server has detected since it started.
 fn wrong_digests(address: SocketAddr) -> Result<u64> {
     let mntr = raw::word(address, "mntr")?;
     let count = mntr.lines().find_map(|line| line.strip_prefix("zk_digest_mismatches_count\t"));
     Ok(count.context("no count of digests")?.parse()?)
 }
 
-/// Repeats an attempt until it succeeds, or until [`READ_TIME_MAX`] is over.
+/// Retries an attempt until it succeeds or [`READ_TIME_MAX`] has passed.
 fn patiently<T>(mut attempt: impl FnMut() -> Result<T>) -> Result<T> {
     let deadline = Instant::now() + READ_TIME_MAX;
     loop {

@@ -1,4 +1,4 @@
-//! One worker of a load: its session, its writes without a reply, and its model of the subtree.
+//! One worker of a load: its session, its unanswered writes, and its model of the subtree.
 
 use super::model::Model;
 use super::op::{Op, Outcome, SHARED};
@@ -21,9 +21,9 @@ use wire::ReplyHeader;
 enum Standing {
     /// The session must exist.
     Open,
-    /// The worker has asked for its end and got no reply, so it may exist or not.
+    /// The worker asked to close the session and got no reply, so it may or may not exist.
     Unclear,
-    /// The server has acknowledged its end, or there never was a session.
+    /// The server has acknowledged closing the session, or there never was one.
     Ended,
 }
 
@@ -34,9 +34,9 @@ pub struct Worker {
     pub base: String,
     /// Its connection and session.
     pub client: Client,
-    /// The sequence numbers that it has got since they were last collected, with their zxids.
+    /// The sequence numbers received since the last collection, with their zxids.
     pub(super) drawn: Vec<(i32, i64)>,
-    /// The number of writes that were acknowledged since that was last collected.
+    /// The number of writes acknowledged since the last collection.
     pub(super) acknowledged: usize,
     model: Model,
     dialect: Dialect,
@@ -44,21 +44,22 @@ pub struct Worker {
     /// Writes that were sent and have no reply yet.
     pending: VecDeque<Op>,
     rng: Rng,
-    /// The names of nodes below the shared one that it created and may still delete.
+    /// The names of the nodes that this worker created under the shared node and may still delete.
     names: Vec<String>,
-    /// The names of such nodes that must exist: acknowledged, and not asked to be deleted.
+    /// The names of such nodes that must exist: their creation was acknowledged, and no delete was
+    /// sent.
     present: BTreeSet<String>,
     /// The names of such nodes that must not exist, since their deletion was acknowledged.
     absent: BTreeSet<String>,
     last_zxid: i64,
 }
 
-/// The longest time for which servers may refuse connections or a session. It is shorter than the
-/// timeout of a session.
+/// The maximum time for which servers may refuse connections or a session. It is shorter than the
+/// session timeout.
 const MOVE_TIME_MAX: Duration = Duration::from_secs(35);
 /// The time between two attempts.
 const RETRY_INTERVAL: Duration = Duration::from_millis(30);
-/// The percentage of bursts that end the session.
+/// The percentage of bursts that close the session.
 const CLOSES_PERCENT: u64 = 15;
 
 impl Worker {
@@ -185,16 +186,16 @@ impl Worker {
         Ok(())
     }
 
-    /// Reads the replies to the burst, or those that come before the connection ends or falls
-    /// silent.
+    /// Reads the replies to the burst, or as many as arrive before the connection closes or times
+    /// out.
     pub(super) fn finish(&mut self) -> Result<()> {
         let items = self.client.finish_exchange()?;
         let heard = |item: &Item| !matches!(item, Item::Silence);
         items.into_iter().filter(heard).try_for_each(|item| self.take(item))
     }
 
-    /// Connects to one of the servers. The session moves to the new connection, or a new one is
-    /// opened if it has ended.
+    /// Connects to one of the servers. The session moves to the new connection; if it was closed, a
+    /// new session is opened.
     pub(super) fn move_to(&mut self, addresses: &[SocketAddr]) -> Result<()> {
         let deadline = Instant::now() + MOVE_TIME_MAX;
         let again = self.standing == Standing::Open;
@@ -222,7 +223,7 @@ impl Worker {
         Ok(())
     }
 
-    /// Ends the session, and waits for the reply.
+    /// Closes the session and waits for the reply.
     pub(super) fn close(&mut self) -> Result<()> {
         let session = self.session();
         let items = self.client.exchange_to_end(&[Op::Close.request()])?;
@@ -233,8 +234,8 @@ impl Worker {
         Outcome::Done.judge(header, &body)
     }
 
-    /// Finds out which of the writes without a reply were done. In the order in which they were
-    /// sent, these must be the first ones. Returns their number.
+    /// Determines which unanswered writes were applied. They must be a prefix of the writes in the
+    /// order sent. Returns their number.
     pub(super) fn settle(&mut self, tree: &Tree) -> Result<usize> {
         let session = self.session();
         let floor = self.last_zxid;

@@ -1,7 +1,7 @@
-//! One client of a program: its connection, its session, and its requests without a reply.
+//! One client of a program: its connection, its session, and its outstanding requests.
 //!
-//! Guarantees: every frame that arrives becomes one [`Item`], in order. A reply belongs to the
-//! oldest request with its xid, and requests that it has overtaken are reported as missing.
+//! Guarantees: every frame that arrives becomes one [`Item`], in order. A reply is matched to the
+//! oldest request with its xid, and any requests that it overtook are reported as missing.
 
 use crate::program::{Form, Hello, Password, Request, Seen};
 use crate::raw::{Connection, Received, framed};
@@ -11,21 +11,21 @@ use std::collections::VecDeque;
 use std::net::SocketAddr;
 use wire::{ConnectRequest, ConnectResponse, OpCode, ReplyHeader};
 
-/// Something that a client has received.
+/// A frame or connection event that a client has received.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[allow(missing_docs)] // `op` is the number of the operation, `body` follows the header
+#[allow(missing_docs)] // `op` is the opcode, `body` follows the header
 pub enum Item {
-    /// The answer to a connect request, undecoded.
+    /// The response to a connect request, undecoded.
     Hello(Vec<u8>),
     /// The reply to a request.
     Reply { op: i32, header: ReplyHeader, body: Vec<u8> },
-    /// The reply to the ping that was sent after the requests, so it is the last one.
+    /// The reply to the ping sent after the requests, which marks the end of their replies.
     Barrier(ReplyHeader),
-    /// An event of a watch.
+    /// A watch event.
     Event { header: ReplyHeader, body: Vec<u8> },
-    /// A request has no reply, although a later one has.
+    /// A request got no reply, although a later request did.
     Missing { op: i32 },
-    /// A frame that is no reply to any request.
+    /// A frame that does not match any request.
     Unexpected(Vec<u8>),
     /// The connection ended.
     Closed,
@@ -36,7 +36,7 @@ pub enum Item {
 /// The session as its client knows it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Session {
-    /// The id that the server has given it.
+    /// The session id assigned by the server.
     pub id: i64,
     /// The password with which the client can renew it.
     pub password: Vec<u8>,
@@ -52,7 +52,7 @@ struct Expected {
 /// A client, which has at most one session and one connection.
 #[derive(Debug, Default)]
 pub struct Client {
-    /// The last session that a server granted, also if it has ended.
+    /// The last session that a server granted, even if it has since ended.
     pub session: Option<Session>,
     /// The highest zxid in the header of any reply.
     pub last_zxid: i64,
@@ -61,8 +61,8 @@ pub struct Client {
     expected: VecDeque<Expected>,
 }
 
-/// How many transactions ahead of the server a client claims to be, if it does. No program makes so
-/// many.
+/// How many transactions ahead of the server a client claims to be for `Seen::Ahead`. No program
+/// creates that many.
 const AHEAD: i64 = 1 << 30;
 /// A password that no session has.
 const WRONG_PASSWORD: [u8; 16] = [0x5a; 16];
@@ -81,7 +81,7 @@ impl Client {
     }
 
     /// Opens a connection, and sends the connect request and `requests` in one write. Returns the
-    /// answer to the connect request and, if that grants a session, the replies to the others.
+    /// connect response and, if it grants a session, the replies to `requests`.
     ///
     /// # Errors
     /// If the server does not accept connections.
@@ -143,7 +143,7 @@ impl Client {
         };
         request.encode(&mut bytes);
         if hello.password == Password::Null {
-            // The password's length stands after 24 bytes of fixed fields.
+            // The password's length follows 24 bytes of fixed fields.
             let flag = bytes.split_off(24).split_off(4 + password.len());
             jute::put_int(&mut bytes, -1);
             bytes.extend(flag);
@@ -190,7 +190,7 @@ impl Client {
         Ok(items)
     }
 
-    /// Sends requests, and reads up to the end of the connection.
+    /// Sends requests, and reads until the connection closes.
     ///
     /// # Errors
     /// If the socket fails.
@@ -200,7 +200,7 @@ impl Client {
         self.send_to_end(&bytes)
     }
 
-    /// Sends bytes, and reads up to the end of the connection.
+    /// Sends bytes, and reads until the connection closes.
     ///
     /// # Errors
     /// If the socket fails.
@@ -211,8 +211,8 @@ impl Client {
         self.drain()
     }
 
-    /// Stops sending, and reads up to the end of the connection. By then the server has removed the
-    /// connection's watches.
+    /// Shuts down the write side and reads until the connection closes. By then the server has
+    /// removed the connection's watches.
     ///
     /// # Errors
     /// If the socket fails.
@@ -233,7 +233,8 @@ impl Client {
         }
     }
 
-    /// Closes the connection without reading what is left, because the server is gone or silent.
+    /// Closes the connection without reading remaining data, because the server is down or
+    /// unresponsive.
     pub fn abandon(&mut self) {
         self.connection = None;
         self.expected.clear();
@@ -266,7 +267,7 @@ impl Client {
         Ok(())
     }
 
-    /// Reads up to the end of the connection.
+    /// Reads until the connection closes.
     ///
     /// # Errors
     /// If the socket fails.

@@ -6,7 +6,7 @@ use crate::program::hex;
 use jute::{Decode, Error, Reader};
 use wire::{ConnectResponse, MultiHeader, OpCode, ReplyHeader};
 
-/// The line of a transcript for something that a client has received.
+/// The transcript line for an item that a client has received.
 pub(super) fn item(item: &Item, names: &mut Names) -> String {
     match item {
         Item::Hello(bytes) => hello(bytes, names),
@@ -134,7 +134,7 @@ fn multi(r: &mut Reader<'_>, names: &mut Names) -> Decoded<String> {
     }
 }
 
-/// Reads a list of texts, and sorts it: the reference sends it in the order of a hash table.
+/// Reads a list of strings and sorts it, because the reference sends it in hash table order.
 fn texts(r: &mut Reader<'_>) -> Decoded<String> {
     let Some(count) = r.count(4)? else { return Ok("null".to_owned()) };
     let mut all = (0..count).map(|_| text(r)).collect::<Decoded<Vec<_>>>()?;
@@ -145,7 +145,7 @@ fn texts(r: &mut Reader<'_>) -> Decoded<String> {
 /// Reads a string.
 ///
 /// # Errors
-/// If the bytes end early.
+/// If the input is truncated.
 pub(super) fn text(r: &mut Reader<'_>) -> Decoded<String> {
     Ok(r.string()?.map_or_else(|| "null".to_owned(), std::borrow::Cow::into_owned))
 }
@@ -156,7 +156,7 @@ const LONG: usize = 200;
 /// Reads a buffer, and shows it as text if it is text.
 ///
 /// # Errors
-/// If the bytes end early.
+/// If the input is truncated.
 pub(super) fn data(r: &mut Reader<'_>) -> Decoded<String> {
     Ok(match r.buffer()? {
         None => "null".to_owned(),
@@ -168,10 +168,10 @@ pub(super) fn data(r: &mut Reader<'_>) -> Decoded<String> {
     })
 }
 
-/// Reads an access list.
+/// Reads an ACL.
 ///
 /// # Errors
-/// If the bytes end early.
+/// If the input is truncated.
 pub(super) fn acl(r: &mut Reader<'_>) -> Decoded<String> {
     let Some(count) = r.count(12)? else { return Ok("null".to_owned()) };
     let entries: Decoded<Vec<_>> =

@@ -1,4 +1,4 @@
-//! The end of a program: reads the whole tree, ends all sessions, and deletes all nodes.
+//! Cleanup after a program: reads the whole tree, closes all sessions, and deletes all nodes.
 
 use super::client::Client;
 use super::describe::{acl, data, text};
@@ -16,7 +16,7 @@ const RESERVED: &[&str] = &["/", "/zookeeper", "/zookeeper/quota", "/zookeeper/c
 const BATCH: usize = 100;
 
 impl Player<'_> {
-    /// Writes the tree into the transcript, ends all sessions, and deletes all nodes.
+    /// Writes the tree into the transcript, closes all sessions, and deletes all nodes.
     pub(super) fn finish(&mut self) -> Result<()> {
         let paths = self.dump()?;
         self.close_sessions()?;
@@ -96,7 +96,7 @@ impl Player<'_> {
         Ok(())
     }
 
-    /// Deletes all nodes but the reserved ones, whose data and access lists are restored.
+    /// Deletes all nodes except the reserved ones, whose data and ACLs are restored.
     fn delete(&mut self, paths: &[String]) -> Result<()> {
         let doomed = paths.iter().rev().filter(|path| !RESERVED.contains(&path.as_str()));
         let mut requests: Vec<Request> = doomed

@@ -1,8 +1,8 @@
-//! Runs a program against one server, and writes down what its clients see.
+//! Runs a program against one server and records what its clients see.
 //!
 //! After each step that can affect other clients, every client sends a ping and reads until the
-//! reply, which comes after all events of the step. So a transcript depends only on the program and
-//! on the server's behaviour. At the end the whole tree is read and then deleted.
+//! reply, which arrives after all events of the step. A transcript therefore depends only on the
+//! program and the server's behaviour. At the end the whole tree is read and then deleted.
 
 mod client;
 mod describe;
@@ -25,9 +25,9 @@ use wire::OpCode;
 /// What the clients saw, as text that can be compared with that of another server.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Transcript {
-    /// The lines of each step. The last entry is the tree at the end.
+    /// The lines of each step. The last entry is the final tree.
     pub steps: Vec<Vec<String>>,
-    /// Why the run could not go on, for example because the server accepts no connections.
+    /// Why the run was aborted, for example because the server accepts no connections.
     pub failure: Option<String>,
 }
 
@@ -63,15 +63,15 @@ struct Player<'a> {
     coverage: Coverage,
     transcript: Transcript,
     clients: Vec<Client>,
-    /// A client with all rights, which is not part of the program. It reads and deletes the tree.
+    /// A superuser client that is not part of the program. It reads and deletes the tree.
     supervisor: Client,
-    /// Sessions that no client uses any more. They are ended after the program.
+    /// Sessions that no client uses any more. They are closed after the program.
     abandoned: Vec<Session>,
-    /// The lines of the present step so far.
+    /// The lines of the current step so far.
     lines: Vec<String>,
 }
 
-/// The most clients that a program may have.
+/// The maximum number of clients in a program.
 pub const SLOT_MAX: Slot = 8;
 
 impl Player<'_> {
@@ -168,7 +168,7 @@ impl Player<'_> {
         let items = client.connect(address, hello, requests)?;
         let renewed = client.session == before;
         if hello.again && client.is_connected() && renewed {
-            // The server ends the old connection of a session that is renewed on another one.
+            // The server closes a session's old connection when the session resumes on a new one.
             let items = old.exchange_to_end(&[])?;
             self.record(slot, &items);
         } else {

@@ -1,15 +1,15 @@
-//! Replaces values that differ between any two servers, such as zxids, session ids and times, by
-//! names that are equal if the servers agree.
+//! Replaces values that differ between any two servers, such as zxids, session ids and times, with
+//! symbolic names that are equal if the servers agree.
 //!
-//! Zxids are counted from the program's start, and sessions are named in the order in which they
-//! were opened. Times are only compared with each other: all nodes that name the same zxid must
+//! Zxids are relative to the program's start, and sessions are named in the order in which they
+//! were opened. Times are only compared with each other: all nodes that refer to the same zxid must
 //! have the same time for it.
 
 use jute::{Decode, Error, Reader};
 use std::collections::BTreeMap;
 use wire::Stat;
 
-/// The names that were given so far in one run of a program.
+/// The names assigned so far in one run of a program.
 #[derive(Debug, Default)]
 pub struct Names {
     base: i64,
@@ -17,17 +17,16 @@ pub struct Names {
     times: BTreeMap<i64, i64>,
 }
 
-/// The result of reading a record, which may end early.
+/// The result of decoding a record, which may be truncated.
 pub(super) type Decoded<T> = Result<T, Error>;
 
 impl Names {
-    /// Shows later zxids as differences from this one.
+    /// Sets the base zxid. Later zxids are shown relative to it.
     pub fn start_at(&mut self, zxid: i64) {
         self.base = zxid;
     }
 
-    /// A zxid relative to the start. 0 and -1 stay as they are, since they stand for no
-    /// transaction.
+    /// A zxid relative to the start. 0 and -1 are unchanged, since they mean "no transaction".
     #[must_use]
     pub fn zxid(&self, zxid: i64) -> String {
         match zxid {
@@ -52,10 +51,10 @@ impl Names {
         }
     }
 
-    /// Reads a stat, and describes it in one word.
+    /// Reads a stat and formats it compactly.
     ///
     /// # Errors
-    /// If the bytes end early.
+    /// If the input is truncated.
     pub fn stat(&mut self, reader: &mut Reader<'_>) -> Decoded<String> {
         let s = Stat::decode(reader)?;
         let times = self.times(&s);
@@ -73,8 +72,8 @@ impl Names {
         ))
     }
 
-    /// Checks the times of a stat. Returns an empty text if they are plausible, and what is wrong
-    /// otherwise.
+    /// Checks the times of a stat. Returns an empty string if they are plausible, or else a
+    /// description of the problem.
     fn times(&mut self, stat: &Stat) -> &'static str {
         let created = *self.times.entry(stat.czxid).or_insert(stat.ctime);
         let modified = *self.times.entry(stat.mzxid).or_insert(stat.mtime);

@@ -9,7 +9,8 @@ pub const WORDS: &[&str] = &[
     "conf", "cons", "dirs", "envi",
 ];
 
-/// The reply to a word without what depends on times, directories and versions.
+/// The reply to a four-letter word, without the parts that depend on times, directories and
+/// versions.
 #[must_use]
 pub(super) fn stable(word: &str, reply: &str, names: &Names) -> String {
     match word {
@@ -30,8 +31,8 @@ pub(super) fn stable(word: &str, reply: &str, names: &Names) -> String {
     }
 }
 
-/// The metrics that are compared. The approximate data size is not among them: that of the
-/// reference becomes wrong when the usage in a quota's node changes its length.
+/// The metrics that are compared. The approximate data size is excluded: the reference's value
+/// becomes wrong when the usage string in a quota node changes length.
 const MONITORED: &[&str] = &[
     "zk_znode_count\t",
     "zk_watch_count\t",
@@ -56,15 +57,15 @@ fn lines(reply: &str, names: &Names, wanted: &[&str]) -> String {
     format!("{kept:?}")
 }
 
-/// Sorts a reply that has blocks of indented lines, each below a heading, since servers send both
-/// in any order. Session ids become names.
+/// Sorts a reply that consists of headings with indented lines, since servers send both in any
+/// order. Replaces session ids with names.
 fn blocks(reply: &str, names: &Names) -> String {
     let named = |text: &str| match text.strip_prefix("0x").map(|t| t.trim_end_matches(':')) {
         Some(digits) => match u64::from_str_radix(digits, 16) {
             Ok(id) => names.session(id as i64),
             Err(_) => text.to_owned(),
         },
-        // The reference keeps a watch on a null path; our server takes that for an empty path.
+        // The reference keeps a watch on a null path; our server treats null as an empty path.
         None if text == "null" => String::new(),
         None => text.to_owned(),
     };

@@ -1,8 +1,8 @@
-//! Programs: what several clients do, step by step. They can be written as text.
+//! Programs: step-by-step scripts for several clients. They have a text format.
 //!
-//! A step begins only when every client has seen all effects of the one before, so the result
-//! depends only on the program. A request is an operation and a list of values, whose encodings
-//! follow one another. In this way any record can be written, and any broken one.
+//! A step begins only when every client has seen all effects of the previous step, so the result
+//! depends only on the program. A request is an opcode and a list of values whose encodings are
+//! concatenated. This can express any record, including malformed ones.
 
 mod text;
 
@@ -12,7 +12,7 @@ use jute::{put_bool, put_buffer, put_int, put_long};
 use std::fmt;
 use wire::OpCode;
 
-/// What the clients of a comparison do.
+/// The script that the clients run in a comparison.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Program {
     /// The steps, in order.
@@ -22,11 +22,11 @@ pub struct Program {
 /// The number of a client in a program. A client has at most one session and one connection.
 pub type Slot = usize;
 
-/// Something that one client does, or that happens to the server.
+/// An action of one client, or a restart of the server.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[allow(missing_docs)] // the fields are named after what they hold
+#[allow(missing_docs)] // the field names are self-explanatory
 pub enum Step {
-    /// The client connects, and sends requests without waiting for the answer.
+    /// The client connects and sends requests without waiting for the connect response.
     Connect {
         slot: Slot,
         hello: Hello,
@@ -35,9 +35,9 @@ pub enum Step {
     },
     /// The client sends requests in one write, and reads all replies.
     Burst { slot: Slot, requests: Vec<Request> },
-    /// As a burst, but the client reads until the server closes the connection.
+    /// Like `Burst`, but the client reads until the server closes the connection.
     Last { slot: Slot, requests: Vec<Request> },
-    /// The client ends its connection and keeps its session.
+    /// The client closes its connection and keeps its session.
     Drop { slot: Slot },
     /// The client sends bytes after which a server has to close the connection.
     Garbage { slot: Slot, bytes: Vec<u8> },
@@ -45,25 +45,25 @@ pub enum Step {
     Stray { bytes: Vec<u8> },
     /// A new connection sends a four-letter word, and reads the reply.
     Word { word: String },
-    /// The server is ended, and starts again.
+    /// The server is stopped and restarted.
     Restart {
-        /// Whether it is ended by SIGKILL, and not by SIGTERM.
+        /// Whether it is stopped with SIGKILL instead of SIGTERM.
         kill: bool,
     },
 }
 
-/// What a client says in its connect request.
+/// The contents of a connect request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Hello {
-    /// Whether the client wants to renew its session, and not to open a new one.
+    /// Whether the client resumes its session instead of opening a new one.
     pub again: bool,
-    /// The timeout that the client asks for, in ms.
+    /// The requested session timeout, in ms.
     pub timeout_ms: i32,
     /// The password that is sent.
     pub password: Password,
-    /// The zxid that the client says it has seen.
+    /// The last zxid that the client claims to have seen.
     pub seen: Seen,
-    /// Whether the request has the last field, which older clients do not know.
+    /// Whether the request includes the read-only flag, which older clients do not send.
     pub form: Form,
 }
 
@@ -103,11 +103,11 @@ macro_rules! words {
 words! {
     /// The password of a connect request.
     Password {
-        /// The session's, or zeros for a new one.
+        /// The session's password, or zeros for a new session.
         Right = "right",
-        /// 16 other bytes.
+        /// 16 bytes that are not the password.
         Wrong = "wrong",
-        /// The first 15 bytes of the right one.
+        /// The first 15 bytes of the correct password.
         Short = "short",
         /// Null instead of a buffer.
         Null = "null",
@@ -117,11 +117,11 @@ words! {
 words! {
     /// The last zxid that a client claims to have seen.
     Seen {
-        /// 0, as a new client sends it.
+        /// 0, as sent by a new client.
         Zero = "zero",
-        /// The last one that the client has really seen.
+        /// The last zxid that the client has actually seen.
         Last = "last",
-        /// One that the server has not reached, so that it must refuse the client.
+        /// A zxid that the server has not reached, so it must refuse the client.
         Ahead = "ahead",
         /// A negative number.
         Negative = "negative",
@@ -131,11 +131,11 @@ words! {
 words! {
     /// Whether a connect request ends with the read-only flag, which old clients do not send.
     Form {
-        /// The flag is there and not set.
+        /// The flag is present and false.
         New = "new",
-        /// The flag is there and set.
+        /// The flag is present and true.
         ReadOnly = "readonly",
-        /// There is no flag, as from clients before 3.4.
+        /// The flag is absent, as with clients before 3.4.
         Old = "old",
     }
 }
@@ -143,7 +143,7 @@ words! {
 /// A request, which is sent as one frame.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Request {
-    /// The number of the operation, which may be one that no server knows.
+    /// The opcode, which may be unknown to all servers.
     pub op: i32,
     /// The xid; `None` for the client's next one.
     pub xid: Option<i32>,
@@ -153,7 +153,7 @@ pub struct Request {
     pub cut: usize,
 }
 
-/// A part of a request's body. The comments say how it is written in the text of a program.
+/// A part of a request's body. Each variant's comment shows its syntax in the text format.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Value {
     /// A string: `"text"`.
@@ -172,7 +172,7 @@ pub enum Value {
     Bool(bool),
     /// A long, which is the last zxid that the client has seen plus this number: `z-3`.
     Zxid(i64),
-    /// Bytes without a length before them: `r00ff`.
+    /// Bytes without a length prefix: `r00ff`.
     Raw(Vec<u8>),
     /// The operations of a multi, and the end mark: `{ op values ; op values }`.
     Operations(Vec<Request>),
@@ -280,7 +280,7 @@ impl Step {
         }
     }
 
-    /// The requests that the step sends, to change them; `None` if this kind of step has none.
+    /// Mutable access to the requests that the step sends, or `None` if this kind of step has none.
     pub fn requests_mut(&mut self) -> Option<&mut Vec<Request>> {
         match self {
             Step::Connect { requests, .. }
@@ -312,10 +312,11 @@ impl Program {
         self.steps.iter().map(|step| own(step) + step.requests().len()).sum()
     }
 
-    /// Reads what `Display` writes; empty lines and lines that start with `#` are skipped.
+    /// Parses the format that `Display` writes. Empty lines and lines that start with `#` are
+    /// skipped.
     ///
     /// # Errors
-    /// If a line is no step and no request. The message has its number.
+    /// If a line is neither a step nor a request. The message includes the line number.
     pub fn parse(text: &str) -> anyhow::Result<Program> {
         text::parse(text)
     }

@@ -2,8 +2,8 @@
 //! [`checker::registers`].
 //!
 //! A register is a znode below `/registers`. One multi may change several registers of a group.
-//! Each client is a thread in the network namespace of a member. It sends a few requests at once,
-//! notes when each reply arrived, and keeps its session when it loses its connection.
+//! Each client is a thread in the network namespace of a member. It pipelines a few requests,
+//! records when each reply arrives, and keeps its session when it loses its connection.
 
 mod request;
 mod worker;
@@ -44,7 +44,7 @@ pub struct Load {
     shared: Arc<Shared>,
 }
 
-/// What all clients share: one clock, the order to stop, and the count of replies.
+/// State shared by all clients: one clock, the stop flag, and the count of replies.
 #[derive(Debug)]
 struct Shared {
     start: Instant,
@@ -59,7 +59,7 @@ impl Shared {
     }
 }
 
-/// The scheme and the proof of the auth request by which a client asks for linearizable reads.
+/// The scheme and credentials of the auth request that enables linearizable reads for a client.
 const LINEARIZABLE: (&str, &str) = ("reads", "linearizable");
 
 impl Load {
@@ -97,11 +97,11 @@ impl Load {
         self.shared.answered.load(Ordering::Relaxed)
     }
 
-    /// Stops the clients, and reads all registers at every member, each time after a sync. These
-    /// reads are part of the result, so lost writes are found. No fault may happen any more.
+    /// Stops the clients, then syncs and reads all registers at every member. These reads are part
+    /// of the history, so lost writes are detected. Fault injection must have ended.
     ///
     /// # Errors
-    /// If a client received something that no server may send, or a member does not serve.
+    /// If a client received an invalid response, or a member does not serve.
     pub fn finish(mut self, ensemble: &Ensemble) -> Result<Registers> {
         self.shared.stop.store(true, Ordering::SeqCst);
         let mut sessions = Vec::new();
@@ -120,7 +120,7 @@ impl Load {
         Ok(Registers { groups, sessions })
     }
 
-    /// Repeats [`Load::read_all`] if an election interrupts it.
+    /// Retries [`Load::read_all`] if an election interrupts it.
     fn read_patiently(&self, address: SocketAddr) -> Result<Session> {
         let deadline = Instant::now() + SERVE_TIME_MAX;
         loop {

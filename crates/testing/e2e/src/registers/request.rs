@@ -1,4 +1,5 @@
-//! Translates operations on registers into requests to a server, and replies into answers.
+//! Translates register operations into server requests, and replies into the checker's `Answer`
+//! values.
 
 use crate::program::{Request, Value};
 use anyhow::{Context, Result, bail, ensure};
@@ -15,7 +16,7 @@ pub(super) fn path(group: usize, register: usize) -> String {
     format!("{ROOT}/{group}-{register}")
 }
 
-/// The register whose node has this path, by its group and its index there.
+/// The group and index of the register at this path.
 pub(super) fn register(path: &str) -> Result<(usize, usize)> {
     let name = path.strip_prefix(ROOT).and_then(|rest| rest.strip_prefix('/'));
     let (group, register) = name.and_then(|name| name.split_once('-')).context("no register")?;
@@ -55,10 +56,10 @@ fn part(group: usize, write: &Write) -> Request {
     }
 }
 
-/// The answer that the reply to an operation contains.
+/// Decodes the result of an operation from its reply.
 ///
 /// # Errors
-/// If no server may reply that to the operation.
+/// If the reply is not valid for the operation.
 pub(super) fn answer(asked: &Asked, header: ReplyHeader, body: &[u8]) -> Result<Answer> {
     let mut reader = Reader::new(body);
     match asked {

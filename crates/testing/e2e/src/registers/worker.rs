@@ -1,4 +1,4 @@
-//! One client of the registers: its session, its connection, and the log of what it saw.
+//! One client of the registers: its session, its connection, and its recorded history.
 
 use super::request::{answer, register, request};
 use super::{LINEARIZABLE, Shape, Shared};
@@ -19,32 +19,34 @@ use wire::{EventType, OpCode, ReplyHeader};
 pub(super) struct Worker {
     number: usize,
     addresses: Vec<SocketAddr>,
-    /// The member in whose network namespace the client runs. It mostly connects to that one.
+    /// The member in whose network namespace the client runs. The client usually connects to this
+    /// member.
     home: usize,
     shape: Shape,
     shared: Arc<Shared>,
     rng: Rng,
     client: Client,
-    /// The xid of the last request. It is unique within a session, over all its connections.
+    /// The xid of the last request. It is unique within a session, across all its connections.
     xid: i32,
-    /// The number of values that it has written, from which it makes the next one.
+    /// The number of values written so far, used to generate the next value.
     values: u64,
     /// The registers, by group and index, whose watches are set and have not reported a change.
     watched: BTreeSet<(usize, usize)>,
-    /// The last version of each register that it has seen.
+    /// The last version seen of each register.
     versions: BTreeMap<(usize, usize), i32>,
     /// The operations on this connection that have no reply yet, by their index in the session.
     open: VecDeque<usize>,
     sessions: Vec<Session>,
 }
 
-/// The most operations that are drawn for one write.
+/// The maximum number of operations drawn for one burst.
 const BURST_MAX: u64 = 6;
 /// The time between two attempts to connect.
 pub(super) const RETRY_INTERVAL: Duration = Duration::from_millis(20);
-/// The high half of a value names the client, so that no two clients write the same one.
+/// The high half of a value identifies the client, so that no two clients write the same value.
 const VALUES_SHIFT: u32 = 32;
-/// Errors after which the session is gone: it has expired, or is served on another connection.
+/// Errors after which the session is unusable here: it has expired, or has moved to another
+/// connection.
 const SESSION_ENDS: [i32; 2] = [-112, -118];
 
 impl Worker {
@@ -73,7 +75,8 @@ impl Worker {
         }
     }
 
-    /// Sends requests until all clients have to stop. Returns what it saw in each of its sessions.
+    /// Sends requests until the stop flag is set. Returns the history of each of this client's
+    /// sessions.
     pub(super) fn run(mut self) -> Result<Vec<Session>> {
         while !self.shared.stop.load(Ordering::Relaxed) {
             if self.client.is_connected() {
@@ -104,7 +107,7 @@ impl Worker {
         items.into_iter().try_for_each(|item| self.take(item))
     }
 
-    /// Tries to renew the session, and sets its watches again. If the session has expired, the next
+    /// Tries to resume the session and restore its watches. If the session has expired, the next
     /// call opens a new one.
     pub(super) fn connect(&mut self, address: SocketAddr) -> Result<()> {
         self.open.clear();
@@ -121,7 +124,7 @@ impl Worker {
         if again {
             first.push(self.set_watches()?);
         }
-        // A server that is cut off does not answer; one that has no leader closes the connection.
+        // A partitioned server does not respond; a server without a leader closes the connection.
         let Ok(items) = self.client.connect(address, &hello, &first) else { return Ok(()) };
         let refused = matches!(items.first(), Some(Item::Hello(_))) && !self.client.is_connected();
         if !again && self.client.session.is_some() {
@@ -192,7 +195,7 @@ impl Worker {
         }
     }
 
-    /// Logs a reply that shows no register, but still shows how far the server is.
+    /// Records a reply that contains no register but still reveals the server's zxid.
     fn show(&mut self, zxid: i64) -> Result<()> {
         let now = self.shared.now();
         let session = self.sessions.last_mut().context("no session")?;
@@ -276,15 +279,14 @@ impl Worker {
         calls
     }
 
-    /// Draws a write. It may demand that no client has written since this one last saw the
-    /// register.
+    /// Draws a write. It may be conditional on the version that this client last saw.
     fn write(&mut self, group: usize, register: usize) -> Write {
         let seen = self.versions.get(&(group, register)).copied();
         let version = if self.rng.percent(40) { seen } else { None };
         Write { register, version, value: Some(self.value()) }
     }
 
-    /// Draws a multi that writes to all registers of a group. For the last one it may only check
+    /// Draws a multi that writes all registers of a group. For the last register it may only check
     /// the version.
     fn multi(&mut self, group: usize) -> Vec<Write> {
         let mut writes: Vec<Write> = (0..self.shape.size).map(|r| self.write(group, r)).collect();
@@ -303,7 +305,7 @@ impl Worker {
     }
 }
 
-/// Whether the server said that the session no longer exists.
+/// Whether the server reported that the session no longer exists.
 fn is_expired(items: &[Item]) -> bool {
     let Some(Item::Hello(answer)) = items.first() else { return false };
     // The session's id follows the version and the timeout.

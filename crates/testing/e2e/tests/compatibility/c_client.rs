@@ -1,4 +1,4 @@
-//! ZooKeeper's C client, built with TLS and logins.
+//! ZooKeeper's C client, built with TLS and SASL support.
 
 use anyhow::{Context, Result, ensure};
 use e2e::servers::{Config, Kind, Server, cache, free_port, repository};
@@ -11,7 +11,7 @@ Server {
 };
 "#;
 
-/// Runs one command of its shell.
+/// Runs one command in the C client's shell.
 fn run(address: &str, options: &[&str], command: &str) -> Result<String> {
     let mut shell = Command::new(cache()?.join("c-client-3.8.0/cli"));
     shell.args(["--host", address, "--cmd", command]).args(options);

@@ -1,14 +1,15 @@
-//! Two kinds of server use one directory in turn: whatever one leaves, the other can serve.
+//! Quorate and ZooKeeper take turns on one data directory: each must be able to start from the
+//! other's files.
 //!
-//! A server ends in the middle of a load, while it writes snapshots. The other kind then starts on
-//! its files, and the same kind starts on a copy of them. Both must show the same tree, sessions
-//! and digests, and everything that was acknowledged. Then the load goes on. `E2E_ROUNDS` sets the
-//! number of runs, and `E2E_SEED` another seed.
+//! A server is stopped in the middle of a load, while it writes snapshots. The other kind then
+//! starts on its files, and the same kind starts on a copy of them. Both must have the same tree,
+//! sessions and digests, and all acknowledged writes. Then the load continues. `E2E_ROUNDS` sets
+//! the number of rounds, and `E2E_SEED` changes the seed.
 //!
-//! On a busy machine, two defects of the reference show. First, it refuses its own files if it was
-//! killed before it had written the header of a new log. The test removes that log for it, while
-//! our server starts with it. Second, the digest in a snapshot may be the one from before a multi,
-//! although the snapshot has a part of that multi. Then this one digest is wrong for both servers.
+//! On a busy machine, two defects of the reference appear. First, it rejects its own files if it
+//! was killed before writing the header of a new log. The test removes that log for it; our server
+//! starts despite it. Second, a snapshot may carry the digest from before a multi although it
+//! contains part of that multi. That one digest is then wrong for both servers.
 
 use anyhow::{Context, Result, ensure};
 use base::Rng;
@@ -21,7 +22,7 @@ use e2e::tree;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 
-/// The number of changes between servers in a run. After each, both kinds start once.
+/// The number of server switches in a run. After each switch, both kinds start once.
 const HOPS: u64 = 6;
 const WORKERS: usize = 4;
 const WRITES: usize = 600;
@@ -86,8 +87,8 @@ fn mismatches(server: &Server) -> Result<u32> {
     Ok(line.context("no count of mismatches")?.parse()?)
 }
 
-/// The most mismatches that a server may count for such a wrong digest. Java compares it a second
-/// time, with the digest of the transaction.
+/// The maximum number of mismatches that a server may count for such a wrong digest. ZooKeeper
+/// compares it a second time, with the transaction's digest.
 fn mismatches_max(kind: &Kind) -> u32 {
     if kind.is_ours() { 1 } else { 2 }
 }
@@ -115,7 +116,8 @@ impl Seen {
         Ok(())
     }
 
-    /// Whether servers start from a snapshot of the reference, which may have a wrong digest.
+    /// Whether servers start from a snapshot written by the reference, which may have a wrong
+    /// digest.
     fn starts_on_theirs(&self) -> bool {
         let zxid =
             |name: &str| name.split('.').nth(1).and_then(|zxid| u64::from_str_radix(zxid, 16).ok());
@@ -124,7 +126,7 @@ impl Seen {
     }
 }
 
-/// Checks that two servers that started on the same files show the same.
+/// Checks that two servers that started from the same files have the same state.
 fn compare(left: &Server, right: &Server, seen: &mut Seen) -> Result<tree::Tree> {
     let (left_state, right_state) = (state(left)?, state(right)?);
     ensure!(left_state == right_state, "{left_state:?} is not {right_state:?}");
@@ -148,7 +150,7 @@ fn compare(left: &Server, right: &Server, seen: &mut Seen) -> Result<tree::Tree>
     Ok(left_tree)
 }
 
-/// Runs the load, ends the server, and starts the other kind, again and again.
+/// Repeatedly runs the load, stops the server, and starts the other kind.
 fn chain(compression: &str, seed: u64) -> Result<()> {
     let seed = seed + number_from("E2E_SEED", 0);
     let mut rng = Rng::new(seed);

@@ -2,7 +2,7 @@
 //! its own.
 //!
 //! While one client misbehaves, another one must be served as before. Then the server is killed and
-//! starts again from its log, with the same tree and the same digests.
+//! restarts from its log, and must have the same tree and the same digests.
 
 use anyhow::{Context, Result, ensure};
 use e2e::load::{create, read_tree, supervisor};
@@ -19,7 +19,7 @@ const UNIMPLEMENTED: i32 = -6;
 const BAD_ARGUMENTS: i32 = -8;
 const INVALID_ACL: i32 = -114;
 
-/// Runs `misbehave` beside another client, which must be served as before.
+/// Runs `misbehave` alongside another client, which must be served as before.
 fn check(misbehave: impl FnOnce(&Server, &mut Client) -> Result<()>) {
     if let Err(error) = run(misbehave) {
         panic!("{error:#}");
@@ -73,14 +73,14 @@ fn open() -> Value {
     Value::Raw(bytes)
 }
 
-/// A request of any operation that creates a node, with open access.
+/// A create request with the given opcode and an open ACL.
 fn create_with(op: OpCode, path: &str, flags: i32) -> Request {
     let mut values = vec![text(path), Value::Bytes(b"x".to_vec()), open(), Value::Int(flags)];
     values.extend((op == OpCode::CreateTtl).then_some(Value::Long(3_600_000)));
     Request::new(op, values)
 }
 
-/// A createTTL with open access.
+/// A createTTL request with an open ACL.
 fn create_ttl(path: &str, flags: i32, ttl: i64) -> Request {
     let values = vec![text(path), Value::Null, open(), Value::Int(flags), Value::Long(ttl)];
     Request::new(OpCode::CreateTtl, values)
@@ -112,7 +112,7 @@ fn wait_until_gone(client: &mut Client, path: &str) -> Result<()> {
     Ok(())
 }
 
-/// Checks that a node is a container: that the server deletes it after its last child.
+/// Checks that a node is a container: the server deletes it once its last child is deleted.
 fn is_container(client: &mut Client, path: &str) -> Result<()> {
     let child = format!("{path}/child");
     ensure!(ask(client, create_with(OpCode::Create, &child, 0))?.0.err == 0, "no child");
@@ -125,8 +125,7 @@ fn is_container(client: &mut Client, path: &str) -> Result<()> {
 fn a_time_to_live_with_the_flags_of_another_kind_is_refused() {
     check(|_, client| {
         for flags in 0..=4 {
-            // The other creates are stored with a negative time to live, and the reference accepts
-            // one.
+            // The other create modes are stored with a negative TTL, and the reference accepts one.
             for ttl in [3_600_000, 0, -1, i64::MIN] {
                 let (header, _) = ask(client, create_ttl("/a", flags, ttl))?;
                 ensure!(header.err == BAD_ARGUMENTS, "flags {flags} ttl {ttl}: {}", header.err);
@@ -262,7 +261,7 @@ fn the_root_has_one_name_in_a_batch() {
         ];
         let replies = tree::answers(client, &batch)?;
         ensure!(replies.iter().all(|(header, _)| header.err == 0), "{replies:?}");
-        // /zookeeper and /before, two numbers, /m and /n.
+        // /zookeeper, /before, two sequential nodes, /m and /n.
         let exists = Request::new(OpCode::Exists, vec![text("/"), Value::Bool(false)]);
         let stat = Stat::decode(&mut Reader::new(&ask(client, exists)?.1))?;
         ensure!(stat.version == 3 && stat.num_children == 6, "{stat:?}");

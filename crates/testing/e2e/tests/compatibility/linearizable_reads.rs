@@ -1,5 +1,5 @@
-//! Linearizable reads on real servers: at members that lag behind, under leaders of ZooKeeper's and
-//! ours, and at a leader that has lost its quorum.
+//! Linearizable reads on real servers: at lagging members, under ZooKeeper and Quorate leaders, and
+//! at a leader that has lost its quorum.
 
 use anyhow::{Context, Result, bail, ensure};
 use e2e::ensemble::Ensemble;
@@ -72,9 +72,9 @@ fn number(items: &[Item]) -> Result<i32> {
     Ok(i32::from_be_bytes(data.try_into()?))
 }
 
-/// Pauses a member while the others acknowledge a write. Reads that are sent to it then wait in its
-/// sockets, and so do the leader's messages about the write. A linearizable read must show the
-/// write all the same; whether a local one does is left to chance.
+/// Pauses a member while the others acknowledge a write. Reads sent to the member then wait in its
+/// sockets, as do the leader's messages about the write. A linearizable read must still return the
+/// write; a local read may or may not.
 fn reads_at_a_member_that_lags(members: &[(Kind, PeerType)]) -> Result<()> {
     let config = faults::config_of(&members[0].0);
     let mut ensemble = Ensemble::with_roles(members, config)?;

@@ -1,5 +1,5 @@
-//! Local sessions, step by step, with clients of each member. ZooKeeper's members and ours must
-//! show the same, whichever of them leads.
+//! Local sessions, step by step, with clients of each member. ZooKeeper and Quorate members must
+//! behave the same, whichever of them leads.
 
 use anyhow::{Context, Result, ensure};
 use e2e::ensemble::Ensemble;
@@ -23,12 +23,12 @@ const EPHEMERAL_ON_LOCAL: i32 = -120;
 const SESSION_EXPIRED: i32 = -112;
 /// The timeout of a session that has to expire, in ms.
 const SHORT_TIMEOUT_MS: i32 = 1_000;
-/// The longest time until such a session has expired. Its server checks for that once a tick.
+/// The maximum time until such a session expires. Its server checks for expiry once per tick.
 const EXPIRY_TIME_MAX: Duration = Duration::from_secs(10);
 /// The time between two checks of a condition.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Writes down what the clients of a member see, and how many transactions each step takes.
+/// Records what the clients of a member see, and how many transactions each step takes.
 struct Recorder<'a> {
     ensemble: &'a Ensemble,
     of: usize,
@@ -49,7 +49,7 @@ impl Recorder<'_> {
         self.ensemble.address(self.of)
     }
 
-    /// The number of transactions since the last call, as far as this member has them.
+    /// The number of transactions that this member has applied since the last call.
     fn ordered(&mut self) -> Result<i64> {
         let reply = raw::word(self.address(), "srvr")?;
         let zxid = reply.lines().find_map(|line| line.strip_prefix("Zxid: 0x"));
@@ -64,8 +64,9 @@ impl Recorder<'_> {
         Ok(())
     }
 
-    /// Records an attempt to create an ephemeral node. If sessions are not upgraded, it is refused.
-    /// Java's followers ask the leader before that, so the number of transactions is not compared.
+    /// Records an attempt to create an ephemeral node, which is refused if session upgrading is
+    /// disabled. ZooKeeper followers contact the leader before refusing, so the number of
+    /// transactions is not compared in that case.
     fn record_ephemeral(&mut self, what: &str) -> Result<()> {
         if self.upgrading {
             return self.record(what);
@@ -79,8 +80,8 @@ impl Recorder<'_> {
     fn catch_up(&mut self) -> Result<()> {
         let mut client = Client::default();
         client.connect(self.address(), &Hello::new_session(), &[])?;
-        // Without a write the member may still show a zxid of the epoch before, from which later
-        // transactions cannot be counted.
+        // Without a write, the member may still report a zxid of the previous epoch, from which
+        // later transactions cannot be counted.
         let path = format!("/{}-caught-up-{:x}", self.of, self.zxid);
         let outcome = self.ask(&mut client, create(OpCode::Create, &path, 0))?;
         ensure!(outcome == "0", "no write: {outcome}");
@@ -118,7 +119,7 @@ impl Recorder<'_> {
         Ok(outcome)
     }
 
-    /// Lets a client renew its session at a member, and returns the outcome as text.
+    /// Resumes a client's session at a member, and returns the outcome as text.
     fn renew(&mut self, client: &mut Client, at: usize) -> Result<String> {
         client.drop_connection()?;
         let hello = Hello { again: true, ..Hello::new_session() };
@@ -151,7 +152,7 @@ impl Recorder<'_> {
         counts.sort();
         self.lines.push(counts.join(" "));
         let reply = raw::word(self.address(), "dump")?;
-        // The number of expiry times is not compared: Java also counts those without a session.
+        // The number of expiry buckets is not compared: ZooKeeper also counts empty ones.
         let counts = ["Local ", "Global "].map(|kind| {
             let head = reply.lines().find(|line| line.starts_with(kind));
             let count = head.and_then(|line| line.rsplit_once('(')).map(|(_, count)| count);
@@ -316,7 +317,7 @@ fn check(kinds: [Kind; 3], upgrading: bool) -> Result<()> {
         let found = observe(&ensemble, of, upgrading)?;
         let expected = match (upgrading, of) {
             (true, _) => upgraded(),
-            // The leader tells only its own clients the reason.
+            // Only the leader's own clients get the specific error.
             (false, 2) => not_upgraded(EPHEMERAL_ON_LOCAL),
             (false, _) => not_upgraded(SESSION_EXPIRED),
         };

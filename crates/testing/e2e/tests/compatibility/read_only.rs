@@ -1,5 +1,5 @@
-//! Read-only mode: a member without a quorum serves reads, and closes its connections when it finds
-//! a quorum again. ZooKeeper's members and ours must do the same.
+//! Read-only mode: a member without a quorum serves reads, and closes its connections when it
+//! rejoins a quorum. ZooKeeper and Quorate members must behave the same.
 
 use anyhow::{Context, Result, ensure};
 use e2e::ensemble::Ensemble;
@@ -19,8 +19,8 @@ use wire::{ConnectResponse, OpCode};
 const JAVA: Kind = Kind::Reference38;
 const OURS: Kind = Kind::QUORATE;
 const RAFT: Kind = Kind::RAFT;
-/// The longest time until the mode begins. A leader notices after some ticks that it has lost its
-/// quorum, and then two more seconds pass.
+/// The maximum time until read-only mode begins. A leader takes a few ticks to detect the loss of
+/// its quorum, and the mode begins two seconds later.
 const BEGIN_TIME_MAX: Duration = Duration::from_secs(30);
 /// The time between two checks of a condition.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -87,7 +87,7 @@ fn requests() -> Vec<Request> {
     ]
 }
 
-/// What the four-letter words say about the mode and the sessions.
+/// The output of four-letter words about the mode and the sessions.
 fn words(address: SocketAddr) -> Result<Vec<String>> {
     let mut found = Vec::new();
     let shown = ["READ-ONLY", "Mode:", "zk_server_state", "zk_peer_state", "zk_quorum_size"];
@@ -100,8 +100,8 @@ fn words(address: SocketAddr) -> Result<Vec<String>> {
         lines.sort_unstable();
         found.extend(lines.into_iter().map(|line| {
             let line = line.split_once("\t0x").map_or(line, |_| "a session");
-            // The number of expiry times is not compared: it depends on when clients sent
-            // something.
+            // The number of expiry buckets is not compared: it depends on when clients last sent a
+            // request.
             let line = line.split_once("Sets (").map_or(line, |_| "the sets of local sessions");
             format!("{word} {line}")
         }));
@@ -112,7 +112,7 @@ fn words(address: SocketAddr) -> Result<Vec<String>> {
     Ok(found)
 }
 
-/// Waits until a member answers `isro` with this.
+/// Waits until a member responds to `isro` with `answer`.
 fn wait_for(address: SocketAddr, answer: &str) -> Result<()> {
     let start = Instant::now();
     while raw::word(address, "isro")? != answer {
@@ -179,7 +179,7 @@ fn observe(ensemble: &mut Ensemble, of: usize) -> Result<Vec<String>> {
     Ok(seen)
 }
 
-/// What clients must see at ZooKeeper's members and at ours.
+/// What clients must see at both ZooKeeper and Quorate members.
 const EXPECTED: &[&str] = &[
     "[Closed]",
     "New closed",

@@ -1,8 +1,8 @@
-//! Sequence numbers at their limit, in ensembles with ZooKeeper's members and ours.
+//! Sequence numbers at their limit, in mixed ensembles of ZooKeeper and Quorate.
 //!
-//! Transactions only ever raise the count from which the numbers are taken, so it stops at the
-//! largest one. A leader of the reference then gives this number again each time that the node with
-//! it is deleted. Our leader refuses instead. Members of both kinds follow either leader.
+//! Transactions only ever increase the counter that provides the numbers, so it stops at its
+//! maximum. A ZooKeeper leader then reuses that number each time the node that has it is deleted. A
+//! Quorate leader refuses the create instead. Members of both kinds can follow either leader.
 
 use anyhow::{Context, Result, ensure};
 use e2e::ensemble::Ensemble;
@@ -86,7 +86,7 @@ fn numbers_end() -> Result<()> {
     }
     let read = |n| -> Result<tree::Tree> {
         let mut tree = read_synced_tree(ensemble.address(n))?;
-        tree.remove("/zookeeper/config").context("no configuration")?; // each makes its own
+        tree.remove("/zookeeper/config").context("no configuration")?; // differs per member
         Ok(tree)
     };
     let first = read(0)?;

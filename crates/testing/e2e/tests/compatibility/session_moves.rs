@@ -1,4 +1,5 @@
-//! Sessions that move between ZooKeeper's members and ours, with their ephemeral nodes and watches.
+//! Sessions that move between ZooKeeper and Quorate members, with their ephemeral nodes and
+//! watches.
 
 use anyhow::{Context, Result, ensure};
 use e2e::ensemble::Ensemble;
@@ -23,8 +24,8 @@ const SESSION_MOVED: i32 = -118;
 const SHORT_TIMEOUT_MS: i32 = 1_000;
 /// How long the client of such a session sends pings.
 const PING_TIME: Duration = Duration::from_millis(1_600);
-/// The longest time for which such a session may live on after its client's last ping. A leader
-/// checks for expired sessions once a tick, and its followers report sessions every half tick.
+/// The maximum time for which such a session may survive its client's last ping. A leader checks
+/// for expired sessions once per tick, and its followers report sessions every half tick.
 const EXPIRY_TIME_MAX: Duration = Duration::from_secs(6);
 /// The time between two checks of a condition.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -152,7 +153,7 @@ fn write_behind_a_move(ensemble: &Ensemble) -> Result<()> {
         let mut new = Client::of(Session { id, password });
         renew(&mut new, addresses[to])?;
         let path = format!("/moved-{from}-{to}");
-        // The answer is an error or the end of the connection.
+        // The server either returns an error or closes the connection.
         let outcome = create(&mut old, &path, "");
         ensure!(outcome.is_err(), "from {from} to {to}: the old connection still writes");
         let text = format!("{outcome:?}");

@@ -1,10 +1,10 @@
-//! Kills our server again and again in the middle of a load, and starts it again.
+//! Repeatedly kills and restarts our server in the middle of a load.
 //!
-//! After each kill every acknowledged write is there, in order and with its zxid. Sequence numbers
-//! continue above all acknowledged ones. Sessions can be renewed, except for those that have ended,
-//! and every ephemeral node belongs to a session that still exists. A client that sets its watches
-//! again gets one event for each change that it has missed. `E2E_ROUNDS` sets the number of kills,
-//! and `E2E_SEED` another seed.
+//! After each kill every acknowledged write must exist, in order and with its zxid. Sequence
+//! numbers continue above all acknowledged numbers. Sessions can be resumed unless they have ended,
+//! and every ephemeral node belongs to a live session. A client that restores its watches gets one
+//! event for each change that it missed. `E2E_ROUNDS` sets the number of kills, and `E2E_SEED`
+//! changes the seed.
 
 use anyhow::{Context, Result, bail, ensure};
 use base::Rng;
@@ -54,7 +54,7 @@ enum Watch {
     Child,
 }
 
-/// The number of an event's type, and the path.
+/// An event's type code and path.
 type Event = (i32, String);
 
 /// A client that only watches, and must get exactly one event for every change.
@@ -143,8 +143,8 @@ impl Watcher {
         expected.collect()
     }
 
-    /// Renews the session and sets the watches again. Every missed event must arrive once, and no
-    /// other.
+    /// Resumes the session and restores the watches. Every missed event must arrive exactly once,
+    /// and no other event may arrive.
     fn come_back(&mut self, server: &Server, tree: &Tree) -> Result<()> {
         let session = self.client.session.clone();
         let since = self.client.last_zxid;

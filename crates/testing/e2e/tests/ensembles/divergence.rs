@@ -13,7 +13,7 @@ use std::time::Duration;
 use storage::{Compression, SnapshotItem, SnapshotReader, SnapshotWriter, StdDisk};
 use wire::NodeRecord;
 
-/// Adds the znode `/ghost` to the first snapshot of a stopped member. All checksums are good.
+/// Adds the znode `/ghost` to the first snapshot of a stopped member. All checksums stay valid.
 fn add_ghost(data: &Path) -> Result<()> {
     let (dir, disk) = (data.join("version-2"), StdDisk);
     let mut reader = SnapshotReader::open(&disk, &dir.join("snapshot.0"), Compression::None)?;

@@ -1,9 +1,9 @@
-//! Ensembles under load: of our servers, and of ours together with the reference's.
+//! Ensembles under load, with only Quorate members or a mix of Quorate and ZooKeeper.
 //!
-//! Members are killed, paused, and replaced by the other kind of server on the same files. Whatever
-//! happens, each acknowledged write is on every member, and only once. No session is lost, and
-//! every ephemeral node belongs to a session that still exists. `E2E_ENSEMBLE_ROUNDS` sets the
-//! number of rounds, and `E2E_SEED` another seed.
+//! Members are killed, paused, and replaced by the other kind of server on the same files. In every
+//! case, each acknowledged write must be applied exactly once on every member. No session may be
+//! lost, and every ephemeral node must belong to a live session. `E2E_ENSEMBLE_ROUNDS` sets the
+//! number of rounds, and `E2E_SEED` changes the seed.
 
 use anyhow::{Context, Result, ensure};
 use e2e::ensemble::Ensemble;
@@ -37,7 +37,7 @@ fn kill_leader(campaign: &mut Campaign) -> Result<()> {
     campaign.round(Fault::None)
 }
 
-/// Starts members of these kinds. The last one leads, since it has the largest number and all begin
+/// Starts members of these kinds. The last one leads, since it has the highest id and all begin
 /// with the same history.
 fn with_leader(kinds: [Kind; 3]) -> Result<()> {
     let last = kinds[2].clone();
@@ -121,7 +121,7 @@ fn mixed_members_change_kind_under_load() {
     campaign.finish().unwrap();
 }
 
-/// Replaces one member after the other, from ZooKeeper to ours and back, under load.
+/// A rolling replacement under load, from ZooKeeper to Quorate and back.
 #[test]
 #[ignore = "needs ZooKeeper"]
 fn a_rolling_replacement_there_and_back() {
@@ -155,8 +155,8 @@ fn observers_of_both_kinds_show_the_same() {
     campaign.finish().unwrap();
 }
 
-/// A follower of the reference answers requests in the order in which it forwarded them, over all
-/// sessions. If the leader answered a sync too late, the follower would wait for it for ever.
+/// A ZooKeeper follower responds to requests in the order in which it forwarded them, across all
+/// sessions. If the leader responded to a sync too late, the follower would wait indefinitely.
 #[test]
 #[ignore = "needs ZooKeeper"]
 fn syncs_between_writes_do_not_silence_their_follower() {

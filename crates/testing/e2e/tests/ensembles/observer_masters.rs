@@ -1,5 +1,6 @@
-//! Observers that connect to a follower instead of the leader. Both may be ZooKeeper's or ours. The
-//! observers read, write and keep sessions through the follower, and return to it after a restart.
+//! Observers that connect to a follower (an observer master) instead of the leader. Each may run
+//! ZooKeeper or Quorate. The observers read, write and keep sessions alive through the follower,
+//! and reconnect to it after it restarts.
 
 use anyhow::{Context, Result, ensure};
 use e2e::ensemble::Ensemble;
@@ -17,7 +18,7 @@ use wire::OpCode;
 use wire::quorum::PeerType::{Observer, Participant};
 
 const OURS: Kind = Kind::QUORATE;
-/// The follower that serves the observers, by its index.
+/// The index of the follower that serves the observers.
 const MASTER: usize = 0;
 const LEADER: usize = 2;
 const OBSERVERS: [usize; 2] = [3, 4];
@@ -28,7 +29,7 @@ const SHORT_TIMEOUT_MS: i32 = 1_500;
 const PING_TIME: Duration = Duration::from_secs(4);
 /// The time between two pings, or between two checks of a condition.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// The longest time until an observer has found the follower again.
+/// The maximum time for an observer to reconnect to the follower.
 const RETURN_TIME_MAX: Duration = Duration::from_secs(30);
 
 fn metric(address: SocketAddr, name: &str) -> Result<i64> {
@@ -41,8 +42,8 @@ fn metric(address: SocketAddr, name: &str) -> Result<i64> {
 fn wait_until_served(ensemble: &Ensemble) -> Result<()> {
     let start = Instant::now();
     let served = || -> Result<bool> {
-        // All voters have the same address here, and so does the port for observers. So an observer
-        // may name any of them as its master.
+        // All voters share one address and one observer port here, so an observer may report any of
+        // them as its master.
         for n in OBSERVERS {
             ensure!(metric(ensemble.address(n), "observer_master_id")? > 0, "no master");
         }
@@ -68,7 +69,7 @@ fn write_everywhere(ensemble: &Ensemble, name: &str) -> Result<()> {
     }
     let read = |n: usize| -> Result<tree::Tree> {
         let mut tree = read_synced_tree(ensemble.address(n))?;
-        tree.remove("/zookeeper/config"); // each makes its own
+        tree.remove("/zookeeper/config"); // differs per member
         Ok(tree)
     };
     let leader = read(LEADER)?;
@@ -120,7 +121,7 @@ fn keep_sessions(ensemble: &Ensemble) -> Result<()> {
     Ok(())
 }
 
-/// Takes the follower down for a while, in which clients write at other members.
+/// Takes the follower down for a while, during which clients write at other members.
 fn lose_the_master(ensemble: &mut Ensemble) -> Result<()> {
     ensemble.kill(MASTER)?;
     let mut client = supervisor(ensemble.address(LEADER))?;

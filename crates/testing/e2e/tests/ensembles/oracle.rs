@@ -1,4 +1,4 @@
-//! Two members and an oracle (`oraclePath`), which lets one of them go on without the other.
+//! Two members and an oracle (`oraclePath`), which lets one of them continue without the other.
 
 use anyhow::{Result, ensure};
 use e2e::ensemble::Ensemble;
@@ -12,7 +12,7 @@ use std::fs;
 use std::thread;
 use std::time::Duration;
 
-/// The oracle takes the permission from one member, waits, and gives it to the other.
+/// Revokes the oracle's permission from the other member, waits, and grants it to member `n`.
 fn move_to(ensemble: &Ensemble, n: usize) -> Result<()> {
     fs::write(ensemble.oracle(1 - n), "0")?;
     thread::sleep(Duration::from_millis(500));

@@ -1,5 +1,5 @@
-//! Cuts members in network namespaces off from each other, kills and pauses them, and judges what
-//! clients see. `E2E_SEED` sets another seed, and `--bin partitions` runs for as long as asked.
+//! Partitions, kills and pauses members in network namespaces, and checks the clients' histories.
+//! `E2E_SEED` changes the seed. For longer runs use `--bin partitions`.
 
 use checker::registers::{Answer, Reads, Registers, judge_registers};
 use e2e::network::Network;
@@ -36,8 +36,7 @@ fn one_direction_between_two_members_is_cut_and_restored() {
     assert!(arrives(0, 1) && arrives(1, 0));
 }
 
-/// The number of datagrams that are sent through a narrow cable: three times as many as may wait
-/// there.
+/// The number of datagrams sent through a throttled link: three times the capacity of its queue.
 const DATAGRAMS: usize = 60;
 const DATAGRAM_BYTES: usize = 1000;
 
@@ -54,7 +53,7 @@ fn a_narrow_cable_delays_and_loses() {
     let burst = || {
         let start = Instant::now();
         for _ in 0..DATAGRAMS {
-            // If the sender's own end of the cable is full, this may be an error.
+            // This may fail if the queue at the sender's end of the link is full.
             let _ = sender.send_to(&[0; DATAGRAM_BYTES], receiver.local_addr().unwrap());
         }
         let mut last = Duration::ZERO;
@@ -80,7 +79,7 @@ fn histories_of_a_divided_ensemble_are_linearizable() {
     histories(Kind::QUORATE, Duration::from_secs(20), Reads::Marked, &[]);
 }
 
-/// Clients ask for linearizable reads, which leaders answer at once as long as they have a lease.
+/// Clients request linearizable reads, which a leader serves immediately while it holds a lease.
 #[test]
 #[ignore = "needs root"]
 fn histories_of_a_divided_ensemble_are_linearizable_over_raft() {
@@ -130,7 +129,7 @@ fn histories(kind: Kind, time: Duration, reads: Reads, lines: &[String]) {
     assert!(verdict.is_err(), "one wrong version among {} is not found", held.written);
 }
 
-/// Changes the version in the reply to one write, the one after the first `after`.
+/// Corrupts the version in the reply to one write, skipping the first `after` writes.
 fn lie(registers: &mut Registers, after: usize) {
     let operations = registers.sessions.iter_mut().flat_map(|session| &mut session.operations);
     let mut written = operations.filter_map(|operation| match &mut operation.answer {

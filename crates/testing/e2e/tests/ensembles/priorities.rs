@@ -1,4 +1,4 @@
-//! `quorate.paxos.priority` where members cannot all dial each other.
+//! `quorate.paxos.priority` when not all members can dial each other.
 
 use anyhow::{Result, ensure};
 use e2e::ensemble::Ensemble;
@@ -8,7 +8,7 @@ use std::net::TcpListener;
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// Several election timeouts, in each of which a leader could hand over.
+/// Several election timeouts, in each of which the leader could transfer leadership.
 const OBSERVATION_TIME: Duration = Duration::from_secs(4);
 
 #[test]
@@ -20,7 +20,7 @@ fn a_preferred_member_that_cannot_dial_a_quorum_does_not_disturb_the_leader() ->
     ensemble.stop(3)?;
     wait_until_it_leads(&ensemble, 0)?;
 
-    // Member 4 finds members 2 and 3 at ports that never answer.
+    // Member 4 dials members 2 and 3 at ports that never respond.
     let mut silent = Vec::new();
     for id in [2, 3] {
         let ports = [TcpListener::bind("127.0.0.1:0")?, TcpListener::bind("127.0.0.1:0")?];

@@ -1,4 +1,5 @@
-//! Checks by which method members that return get the leader's history: DIFF, TRUNC or SNAP.
+//! Checks which method synchronizes a returning member with the leader's history: DIFF, TRUNC or
+//! SNAP.
 
 use anyhow::{Context, Result, ensure};
 use e2e::ensemble::{Ensemble, SERVE_TIME_MAX};
@@ -30,7 +31,7 @@ fn config() -> Config {
     config
 }
 
-/// What ZooKeeper's learners and ours log about each method.
+/// The log messages of ZooKeeper and Quorate learners for each method.
 const SIGNS: [(&str, &str); 6] = [
     ("method=DIFF", "DIFF"),
     ("method=TRUNC", "TRUNC"),
@@ -55,7 +56,7 @@ fn come_back(ensemble: &mut Ensemble, n: usize, wanted: &str) -> Result<()> {
     ensemble.wait_for(n)?;
     let text = ensemble.log_text(n)?;
     let mut methods = methods(&text[before..]);
-    // On a busy machine the leader may give up the member, which then connects again before it has
+    // On a busy machine the leader may time out the member, which then reconnects before it has
     // stored anything.
     methods.dedup();
     ensure!(methods == [wanted], "{methods:?} and not {wanted}: {}", &text[before..]);
@@ -71,7 +72,7 @@ fn write(ensemble: &Ensemble, n: usize, names: &str, count: usize) -> Result<()>
     Ok(())
 }
 
-/// Kills a member once it has everything that the leader has.
+/// Kills a member once it has caught up with the leader.
 fn kill_when_equal(ensemble: &mut Ensemble, n: usize, leader: usize) -> Result<()> {
     let zxid = |n: usize| -> Result<String> {
         let reply = raw::word(ensemble.address(n), "srvr")?;
@@ -142,7 +143,7 @@ fn compare(ensemble: &Ensemble, n: usize, with: usize) -> Result<()> {
     let read = |n| -> Result<tree::Tree> {
         let tree = read_synced_tree(ensemble.address(n));
         let mut tree = tree.with_context(|| format!("member {}", n + 1))?;
-        tree.remove("/zookeeper/config"); // each makes its own
+        tree.remove("/zookeeper/config"); // differs per member
         Ok(tree)
     };
     let (one, other) = (read(n)?, read(with)?);
@@ -152,8 +153,8 @@ fn compare(ensemble: &Ensemble, n: usize, with: usize) -> Result<()> {
     }
 }
 
-/// Lets the first of three members return with a history that is a little behind, ahead of, and far
-/// behind that of a leader of another kind.
+/// Restarts the first of three members with a history that is slightly behind, ahead of, and far
+/// behind that of a leader of the other kind.
 fn all_ways(learner: Kind, leader: Kind) -> Result<()> {
     let mut ensemble = Ensemble::new(&[learner, leader.clone(), leader], config())?;
     ensemble.start_led_by_last_voter()?;
@@ -177,7 +178,7 @@ fn all_ways(learner: Kind, leader: Kind) -> Result<()> {
     fs::remove_dir_all(data)?;
     come_back(&mut ensemble, 0, "SNAP").context("all is lost")?;
     compare(&ensemble, 0, 2)?;
-    // The state that it was sent must be on its disk.
+    // The snapshot that the member received must be on its disk.
     ensemble.kill(0)?;
     write(&ensemble, 2, "last", 1)?;
     come_back(&mut ensemble, 0, "DIFF").context("one write behind its state")?;
@@ -196,8 +197,8 @@ fn ours_is_brought_to_theirs() {
     all_ways(OURS, reference()).unwrap();
 }
 
-/// Restarts members that lack only a few writes. Returns the methods by which they got the leader's
-/// history, as they logged them.
+/// Restarts members that lack only a few writes. Returns the synchronization methods that they
+/// logged.
 fn restarts(kind: &Kind) -> Result<Vec<(&'static str, Vec<&'static str>)>> {
     let mut ensemble = Ensemble::new(&[kind.clone(), kind.clone(), kind.clone()], config())?;
     ensemble.start_led_by_last_voter()?;

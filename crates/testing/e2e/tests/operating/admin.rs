@@ -1,5 +1,5 @@
-//! The admin server beside ZooKeeper's: every command, field by field; and snapshots that one sends
-//! and the other restores.
+//! Compares our admin server with ZooKeeper's: every command, field by field, and snapshots taken
+//! by one and restored by the other.
 
 use anyhow::{Context, Result, bail, ensure};
 use e2e::ensemble::Ensemble;
@@ -21,7 +21,7 @@ const OURS: Kind = Kind::QUORATE;
 const SUPER: &str = "DigestAuthenticationProvider.superDigest=super:0bX78nEegDzJM3ju0iLBEJdWzjg=";
 const AUTHORIZATION: &str = "Authorization: digest super:pw\r\n";
 
-/// The answer to a request.
+/// An HTTP response.
 pub(crate) struct Answer {
     pub(crate) status: u16,
     head: String,
@@ -63,7 +63,7 @@ fn get(address: SocketAddr, command: &str) -> Result<Answer> {
     ask(address, "GET", &format!("/commands/{command}"), "", &[])
 }
 
-/// A server with an admin server, and that one's address.
+/// Starts a server with an admin server. Also returns the admin address.
 fn start(kind: Kind) -> Result<(Server, SocketAddr)> {
     let port = free_port()?;
     let lines = [
@@ -85,7 +85,7 @@ pub(crate) fn create(path: &str, flags: i32) -> Request {
     Request::new(OpCode::Create, vec![path, Value::Bytes(b"x".to_vec()), acl, Value::Int(flags)])
 }
 
-/// A client that has made some nodes, and watches one.
+/// A client that has created some nodes and watches one.
 fn client(address: SocketAddr) -> Result<Client> {
     let mut client = Client::default();
     client.connect(address, &Hello::new_session(), &[])?;
@@ -98,8 +98,8 @@ fn client(address: SocketAddr) -> Result<Client> {
     Ok(client)
 }
 
-/// What must be equal in two answers: all keys and the types of their values, and the values
-/// themselves but for those that differ between any two servers.
+/// The parts of a response that must match: all keys, the types of their values, and the values
+/// themselves, except those that differ between any two servers.
 fn comparable(value: &Json, key: &str) -> Json {
     match value {
         Json::Object(entries) => {
@@ -126,7 +126,7 @@ fn comparable(value: &Json, key: &str) -> Json {
     }
 }
 
-/// Checks that two answers are alike. Release 3.8 lacks some keys, and has no others.
+/// Checks that two responses match. Release 3.8 lacks some keys but has no extra ones.
 fn compare(reference: &Kind, command: &str, theirs: &Json, ours: &Json) {
     if *reference == Kind::Reference39 {
         assert_eq!(comparable(theirs, ""), comparable(ours, ""), "{command}");
@@ -155,7 +155,7 @@ const VARIES: &[&str] = &[
     "sid",
 ];
 
-/// Commands whose keys depend on the process: what it runs on, and which settings it was given.
+/// Commands whose keys depend on the process: its platform and its settings.
 const OF_THE_PROCESS: [&str; 2] = ["environment", "system_properties"];
 
 fn keys(answer: &Json) -> BTreeSet<&str> {
@@ -186,7 +186,7 @@ fn every_command_answers_as_zookeepers() -> Result<()> {
         ensure!(theirs.status == ours.status, "{command}: {} {}", theirs.status, ours.status);
         let (theirs, ours) = (theirs.json()?, ours.json()?);
         if command == "monitor" {
-            // The values are compared where they are counted.
+            // The values are compared in the tests of the code that counts them.
             assert!(keys(&theirs).is_subset(&keys(&ours)), "{theirs} {ours}");
             continue;
         }
@@ -222,7 +222,7 @@ fn members_answer_as_zookeepers_do() -> Result<()> {
             ensure!(role(&answers[2]) == role(&answers[3]), "{answers:?}");
             continue;
         }
-        // The two observers have the same place; a leader and a follower do not.
+        // The two observers have the same role; a leader and a follower do not.
         compare(&reference, command, &answers[3], &answers[2]);
         assert!(keys(&answers[1]).is_subset(&keys(&answers[0])), "{command}: {answers:?}");
     }
@@ -233,7 +233,7 @@ fn members_answer_as_zookeepers_do() -> Result<()> {
         (ready.status, &*ready.body),
         (200, &b"clients are served; server state: observer\n"[..])
     );
-    // Without a quorum the process still works, and says that it serves nobody.
+    // Without a quorum the process stays live, but reports that it is not ready.
     ensemble.stop(1)?;
     let until = Instant::now() + Duration::from_secs(30);
     while ask(admin[0], "GET", "/readyz", "", &[])?.status != 503 {
@@ -292,7 +292,7 @@ fn a_snapshot_is_restored_for_good_and_a_bad_one_changes_nothing() -> Result<()>
     }
     let answer = restore(admin, &taken)?;
     ensure!(answer.status == 200, "{:?}", answer.json()?);
-    // Killed at once: what was acknowledged is durable.
+    // Kill the server immediately: an acknowledged restore must be durable.
     server.kill()?;
     server.start_again()?;
     assert_eq!(nodes(server.address())?, before);

@@ -1,5 +1,5 @@
-//! The audit log, compared with the reference's: a client of each server of one ensemble asks for
-//! the same, and their servers must write the same lines.
+//! Compares the audit log with the reference's. Clients of different servers in one ensemble send
+//! the same requests, and their servers must write the same lines.
 
 use anyhow::{Context, Result, ensure};
 use e2e::ensemble::Ensemble;
@@ -44,7 +44,7 @@ fn multi(parts: Vec<Request>) -> Request {
     Request::new(OpCode::Multi, vec![Value::Operations(parts)])
 }
 
-/// All that is audited, and some that is not, below one node.
+/// Every audited operation, and some that are not audited, below one node.
 fn requests(root: &str) -> Vec<Request> {
     let at = |name: &str| format!("{root}/{name}");
     let credentials = Value::Bytes(b"alice:secret".to_vec());
@@ -87,14 +87,15 @@ fn requests(root: &str) -> Vec<Request> {
     ]
 }
 
-/// The lines of a server's audit log that have `part`, without what differs between two sessions.
+/// The lines of a server's audit log that contain `part`, without the fields that differ between
+/// sessions.
 fn audit(ensemble: &Ensemble, server: usize, part: &str, root: &str) -> Result<Vec<String>> {
     let log = ensemble.log_text(server)?;
     let line = |line: &str| {
         let start = line.find("session=0x")?;
         let (_, rest) = line[start..].split_once('\t')?;
         let (users, rest) = rest.strip_prefix("user=")?.split_once('\t')?;
-        // The reference has them in the order of a hash table.
+        // The reference lists the users in hash table order.
         let mut users: Vec<&str> = users.split(',').collect();
         users.sort_unstable();
         Some(format!("{users:?} {}", rest.replace(root, "/ROOT")))
@@ -102,7 +103,8 @@ fn audit(ensemble: &Ensemble, server: usize, part: &str, root: &str) -> Result<V
     Ok(log.lines().filter(|line| line.contains(part)).filter_map(line).collect())
 }
 
-/// Waits until the server has written so many lines with `part`. It answers clients before that.
+/// Waits until the server has written `count` lines that contain `part`. A server responds to
+/// clients before it writes the lines.
 fn wait_for(
     count: usize,
     part: &str,
@@ -133,7 +135,7 @@ fn the_audit_log_has_the_lines_of_the_reference_on_the_same_servers() -> Result<
         "reconfigEnabled=true",
         SUPER_DIGEST,
     ];
-    // The reference writes successes at a level that tests do not show otherwise.
+    // The reference logs successes at a level that tests otherwise suppress.
     let levels =
         ["reference.log=info", "org.slf4j.simpleLogger.log.org.apache.zookeeper.audit=info"];
     let config = Config {
@@ -148,7 +150,7 @@ fn the_audit_log_has_the_lines_of_the_reference_on_the_same_servers() -> Result<
         client.connect(ensemble.address(server), &Hello::new_session(), &[])?;
         client.exchange(&requests(root)).context(root)?;
         client.exchange_to_end(&[Request::new(OpCode::CloseSession, vec![])])?;
-        // It removes a server that is none, so the members stay as they are.
+        // This removes a server that does not exist, so the membership is unchanged.
         let reconfig = vec![Value::Null, text("9"), Value::Null, Value::Long(-1)];
         let reconfig = Request::new(OpCode::Reconfig, reconfig);
         supervisor(ensemble.address(server))?.exchange(&[reconfig])?;
@@ -158,7 +160,7 @@ fn the_audit_log_has_the_lines_of_the_reference_on_the_same_servers() -> Result<
         ensure!(ends.iter().all(|lines| *lines == ends[0]), "not the same ends: {ends:#?}");
         wait_for(1, "znode=/zookeeper/config\tresult=success", &ensemble, server, root)?;
         let mut lines = audit(&ensemble, server, "ip=127.0.0.1", root)?;
-        // The reference 3.8 does not record nodes with a time to live.
+        // ZooKeeper 3.8 does not record TTL nodes.
         let is_old = reference() == Kind::Reference38;
         lines.retain(|line| !(is_old && line.contains("_with_ttl")));
         found.push((lines, ends));

@@ -1,4 +1,4 @@
-//! Backups of one server, brought back to another: ours and ZooKeeper's, in all ways.
+//! Backs up one server and restores to another, with every method, between Quorate and ZooKeeper.
 
 use crate::operating::admin::ask;
 use anyhow::{Context, Result, ensure};
@@ -15,7 +15,7 @@ use std::net::{SocketAddr, TcpListener};
 use std::path::Path;
 use std::process::{Output, Stdio};
 
-/// Everything that a node can have, but for a session.
+/// Exercises every property that a node can have, except an owning session.
 const FIRST: &str = "\
 create /app one
 create /app/config two
@@ -28,7 +28,7 @@ create /app/closed secret world:anyone:ra
 create /other four
 setquota -n 100 /app
 ";
-/// What happens after the moment that is backed up.
+/// The writes that follow the backed-up point in time.
 const LATER: &str = "\
 set /app/config lost
 delete /app/null
@@ -67,7 +67,7 @@ fn play(address: SocketAddr, script: &str) -> Result<()> {
     run("shell", &["-server".to_owned(), address.to_string()], script).map(drop)
 }
 
-/// All that a client can see, but for what a server writes there for itself.
+/// The tree as a client sees it, without the nodes that a server writes for itself.
 fn see(address: SocketAddr) -> Result<Tree> {
     let mut client = Client::default();
     client.connect(address, &Hello::new_session(), &[])?;
@@ -78,7 +78,7 @@ fn see(address: SocketAddr) -> Result<Tree> {
 
 /// Starts a server of this kind on a backup, and compares its tree.
 fn starts_from(file: &Path, kind: Kind, expected: &Tree) -> Result<()> {
-    // Ours makes the directories in no time.
+    // Start Quorate first only to create the directories, which it does quickly.
     let mut server = Server::start(Kind::QUORATE, config(&[]))?;
     server.stop()?;
     let data = server.data_directory();
@@ -109,7 +109,7 @@ fn goes_from_to(from: Kind, to: Kind) -> Result<()> {
     goes_back(address, &earlier, &before)
 }
 
-/// Brings a subtree back into the running server, which has changed since.
+/// Restores a subtree into the running server, whose data has changed since the backup.
 fn goes_back(address: SocketAddr, file: &Path, before: &Tree) -> Result<()> {
     let (file, hosts) = (file.to_string_lossy(), address.to_string());
     let restore = [&*file, "--server", &hosts, "--path", "/app"];
@@ -144,8 +144,8 @@ fn backups_of_zookeeper_start_ours() -> Result<()> {
     goes_from_to(reference(), Kind::QUORATE)
 }
 
-/// Backs up the files of a running member: as they are, and at a zxid and a time before its latest
-/// snapshots.
+/// Backs up the files of a running member: at the latest state, and at a zxid and a time before its
+/// latest snapshots.
 fn comes_from_a_journal(kind: &Kind) -> Result<()> {
     let mut config = faults::config_of(kind);
     config.lines.push("snapCount=10".to_owned());
@@ -169,7 +169,7 @@ fn comes_from_a_journal(kind: &Kind) -> Result<()> {
         let refusal = backup("never", &["--at", at]).err().context(at)?.to_string();
         ensure!(refusal.contains("do not lead to that moment"), "{refusal}");
     }
-    // A follower may answer before its own disk has the entry.
+    // A follower may respond before the entry is on its own disk.
     let (latest, mut attempts) = (see(address)?, 0..);
     wait_until("the backup has the last write", || {
         let file = backup(&format!("{:?}", attempts.next()), &[])?;
@@ -226,7 +226,8 @@ fn with_admin_server(kind: Kind) -> Result<(Server, SocketAddr)> {
     Ok((Server::start(kind, config(&lines))?, admin))
 }
 
-/// Backs up by the admin server of one kind, and starts the other kind on that.
+/// Takes a backup through the admin server of one kind of server, and starts the other kind from
+/// it.
 fn comes_by_http(from: Kind, to: Kind) -> Result<()> {
     let (server, admin) = with_admin_server(from)?;
     play(server.address(), FIRST)?;
@@ -250,8 +251,8 @@ fn our_admin_server_gives_a_backup() -> Result<()> {
     comes_by_http(Kind::QUORATE, reference())
 }
 
-/// Two nodes are written in turn, so at any moment one write lies between them. A backup that reads
-/// them at different moments finds more.
+/// Two nodes are written in turn, so their versions never differ by more than one. A backup that
+/// reads them at different times would show a larger difference.
 fn is_of_one_moment(kind: Kind) -> Result<()> {
     let server = Server::start(kind, config(&[]))?;
     let (hosts, dir) = (server.address().to_string(), tempfile::tempdir()?);
@@ -290,7 +291,7 @@ fn a_backup_of_zookeeper_as_a_client_is_of_one_moment() -> Result<()> {
     is_of_one_moment(reference())
 }
 
-/// How many large nodes there are.
+/// The number of large nodes.
 const NODES: usize = 60;
 
 #[test]
@@ -298,7 +299,7 @@ fn a_restore_goes_on_after_an_interruption() -> Result<()> {
     let server = Server::start(Kind::QUORATE, config(&[]))?;
     let (hosts, dir) = (server.address().to_string(), tempfile::tempdir()?);
     let file = dir.path().join("file").display().to_string();
-    // Some of them fill a request.
+    // A few of these nodes fill one request.
     let data = "x".repeat(100_000);
     let nodes: String = (0..NODES).map(|n| format!("create /app/n{n} {data}\n")).collect();
     play(server.address(), &format!("create /app x\n{nodes}"))?;
@@ -306,7 +307,7 @@ fn a_restore_goes_on_after_an_interruption() -> Result<()> {
     let restore = [&*file, "--server", &hosts, "--path", "/app", "--to", "/copy", "--yes"];
     for _ in 0..3 {
         let mut child = ours("restore")?.args(restore).stdout(Stdio::piped()).spawn()?;
-        // It says what there is to do, and begins.
+        // The command prints its plan and then starts to restore.
         let mut said = [0];
         child.stdout.take().context("a pipe")?.read_exact(&mut said)?;
         child.kill()?;
@@ -369,7 +370,7 @@ fn a_partial_backup_is_never_taken_for_the_whole_tree() -> Result<()> {
         ensure!(see(server.address())? == before && !Path::new(&new).exists(), "{name}");
         run("restore", &[&*file, "--server", servers, "--path", top, "--yes"], "")?;
         run("restore", &[&*file, "--data-dir", &new, "--path", top], "")?;
-        // The new ensemble's tree is whole, and so is its backup.
+        // The new ensemble's tree counts as complete, and so does its backup.
         let again = format!("{file}.again");
         run("backup", &["--from-data", &new, &again], "")?;
         run("restore", &[&*again, "--data-dir", &format!("{again}.data")], "")?;

@@ -1,7 +1,7 @@
-//! Ensembles whose data is moved from one engine to another, and back.
+//! Ensembles whose data is migrated from one engine to another and back.
 //!
-//! The tree must be the same before and after, with every stat, session and access list. Members
-//! whose data was moved from different states must never form an ensemble.
+//! The tree must be the same before and after, including every stat, session and ACL. Members that
+//! were migrated from different states must never form an ensemble.
 
 use anyhow::{Context, Result, ensure};
 use e2e::ensemble::Ensemble;
@@ -18,14 +18,14 @@ use wire::{Acl, Id, OpCode};
 
 const ZAB: Kind = Kind::QUORATE;
 const RAFT: Kind = Kind::RAFT;
-/// The timeout of sessions in ms. It is longer than all members are down together.
+/// The session timeout in ms. It is longer than the time for which all members are down at once.
 const TIMEOUT_MS: i32 = 60_000;
 const EPHEMERAL: i32 = 1;
 const PERSISTENT_SEQUENTIAL: i32 = 2;
 const NO_AUTH: i32 = -102;
 /// The time between two checks of a condition.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// The longest time until members have refused each other.
+/// The maximum time until members reject each other.
 const REFUSAL_TIME_MAX: Duration = Duration::from_secs(20);
 
 fn engine(kind: &Kind) -> &'static str {
@@ -81,7 +81,7 @@ fn set(client: &mut Client, at: &str, data: &str) -> Result<i32> {
     Ok(header.err)
 }
 
-/// An access list by which all clients may read, and one identity may write.
+/// An ACL that lets all clients read and one identity write.
 fn guarded() -> [Acl; 2] {
     let hash = "u:AAAAAAAAAAAAAAAAAAAAAAAAAAA=";
     [Acl { perms: 1, ..Acl::open()[0].clone() }, Acl { perms: 31, id: Id::new("digest", hash) }]
@@ -118,14 +118,14 @@ fn is_still(ensemble: &Ensemble, before: &Tree) -> Result<()> {
     }
 }
 
-/// Stops the leader last, so that no other member begins a later period.
+/// Stops the leader last, so that no other member starts a new epoch or term.
 fn stop_all(ensemble: &mut Ensemble) -> Result<()> {
     let leader = ensemble.wait_for_leader()?;
     let others = ensemble.running().into_iter().filter(|n| *n != leader);
     others.chain([leader]).collect::<Vec<_>>().into_iter().try_for_each(|n| ensemble.stop(n))
 }
 
-/// The part of a line of `quorate migrate` that describes the data, and not the engine that has it.
+/// The fields of a `quorate migrate` output line that describe the data rather than the engine.
 fn standing(line: &str) -> Result<String> {
     let words = line.lines().next().context("no line")?.split(' ');
     let is_of_data = |word: &&str| {
@@ -136,8 +136,8 @@ fn standing(line: &str) -> Result<String> {
     Ok(found.join(" "))
 }
 
-/// Moves the data of all members, which are down, and starts them. The data must be the same on all
-/// of them, before and after.
+/// Migrates the data of all members, which must be down, and starts them. The data must be the same
+/// on all members, before and after.
 fn move_all(ensemble: &mut Ensemble, to: &Kind) -> Result<()> {
     let checked: Vec<String> =
         (0..3).map(|n| ensemble.migrate(n, &["--check"])).collect::<Result<_>>()?;
@@ -184,8 +184,8 @@ fn there_and_back() -> Result<()> {
         stop_all(&mut ensemble)?;
         move_all(&mut ensemble, to).with_context(|| format!("move {round}"))?;
         is_still(&ensemble, &before).with_context(|| format!("move {round}"))?;
-        // The session and its ephemeral node exist, also at another member, and the access list
-        // still keeps others out.
+        // The session and its ephemeral node still exist, even at another member, and the ACL still
+        // denies other clients.
         renew(&mut owner, &ensemble, (round + 1) % 3)?;
         ensure!(set(&mut owner, "/mine", "still")? == 0, "the ephemeral node is gone");
         ensure!(set(&mut owner, "/guarded", "")? == NO_AUTH, "the access list is lost");
@@ -193,7 +193,7 @@ fn there_and_back() -> Result<()> {
         let written = create(&mut owner, &format!("/written-{round}"), "")?;
         ensure!(written > last, "{written:#x} is not behind {last:#x}");
         create_with(&mut owner, "/kept/seq-", &Acl::open(), PERSISTENT_SEQUENTIAL)?;
-        // A member that restarts has all of the data, though nothing is moved again.
+        // A member that restarts has all the data without another migration.
         let before = agreed(&ensemble)?;
         ensemble.kill(round % 3)?;
         ensemble.start(round % 3)?;
@@ -228,7 +228,7 @@ fn refuse_each_other() -> Result<()> {
     let checked: Vec<String> =
         (0..3).map(|n| ensemble.migrate(n, &["--check"])).collect::<Result<_>>()?;
     ensure!(checked[1] == checked[2] && checked[0] != checked[1], "{checked:?}");
-    // An operator overlooks that, and moves the data all the same.
+    // The operator overlooks the difference and migrates anyway.
     for n in 0..3 {
         ensemble.migrate(n, &["--to", "raft"])?;
         ensemble.start_as(n, RAFT)?;
@@ -246,8 +246,8 @@ fn refuse_each_other() -> Result<()> {
     create(&mut client, "/without-it", "")?;
     close(&mut client)?;
 
-    // The operator moves the wrong data away, and takes a copy of what another member had before
-    // its own move.
+    // The operator moves the wrong data aside and uses a copy of another member's data from before
+    // its migration.
     ensemble.stop(0)?;
     let (own, others) = (ensemble.data_directory(0), ensemble.data_directory(1));
     let copy = own.with_file_name("copy");

@@ -1,5 +1,5 @@
-//! Changes of the members after which the old ones are stopped at once. ZooKeeper, and ours in its place,
-//! refuses to give all votes to observers in one step.
+//! Reconfigurations after which the old members are stopped immediately. ZooKeeper, and Quorate
+//! over ZAB, refuse to move all votes to observers in one step.
 
 use anyhow::{Result, ensure};
 use e2e::ensemble::Ensemble;
@@ -9,11 +9,12 @@ use quorate_client::{Client, Error, Reconfig};
 use std::time::Duration;
 use wire::quorum::PeerType::{Observer, Participant};
 
-/// Longest replacement, on a machine that is busy with other things.
+/// The time limit for a replacement, allowing for a busy machine.
 const TIME_MAX: Duration = Duration::from_secs(60);
 
-/// The last three of six members take the votes over. As soon as the client has the answer, the first
-/// three are killed: a change that still needed them would leave an ensemble that never writes again.
+/// The last three of six members become the voters. As soon as the client has the response, the
+/// first three are killed. If the reconfiguration still needed them, the ensemble would never
+/// accept a write again.
 fn the_old_ones_can_go_with_the_answer(kind: &Kind) -> Result<()> {
     let mut config = faults::patient_config_of(kind);
     config.lines.extend(["reconfigEnabled=true", "skipACL=yes"].map(str::to_owned));
@@ -34,7 +35,7 @@ fn the_old_ones_can_go_with_the_answer(kind: &Kind) -> Result<()> {
         let (after, _) = client.reconfig(change).await?;
         (0..3).try_for_each(|old| ensemble.kill(old))?;
         ensure!(!std::str::from_utf8(&after)?.contains("observer"), "{after:?}");
-        // The leader may have gone with the answer to the first attempt.
+        // The first attempt may have succeeded, with its response lost when the leader was killed.
         while !matches!(client.create("/after", "").await, Ok(_) | Err(Error::NodeExists)) {}
         client.close().await;
         Ok(())

@@ -1,5 +1,5 @@
-//! Snapshots that an operator posts to one member of an ensemble, and all members have then: over
-//! ZAB, over Raft, and beside ZooKeeper, also when members are killed meanwhile.
+//! A snapshot that an operator posts to one member is restored on all members: over ZAB, over Raft,
+//! and in a mixed ensemble with ZooKeeper, even if members are killed during the restore.
 
 use crate::operating::admin::{ask, create};
 use anyhow::{Context, Result, anyhow, ensure};
@@ -17,7 +17,7 @@ use storage::{Compression, SnapshotWriter, StdDisk};
 use wire::{Acl, CONTAINER_OWNER, Id, NodeRecord, OPEN_ACL_ID, OpCode, StatPersisted};
 
 const AUTHORIZATION: &str = "Authorization: digest any:body\r\n";
-/// The counter that the queue of the snapshot has reached.
+/// The sequence counter of the queue in the snapshot.
 const COUNTER: i32 = 1000;
 
 fn ensemble(kinds: &[Kind]) -> Result<(Ensemble, Vec<SocketAddr>)> {
@@ -53,14 +53,14 @@ fn snapshot(count: usize, lists: &[(i64, Vec<Acl>)]) -> Result<Vec<u8>> {
     node("/queue", None, OPEN_ACL_ID, 0, COUNTER)?;
     node("/queue/n-0000000999", Some(b"last"), OPEN_ACL_ID, 0, 0)?;
     for (id, _) in lists {
-        // Only the super user may make a node below one that all others may only read.
+        // Only the superuser may create a child of a read-only node.
         node(&format!("/list-{id}"), Some(b"closed"), *id, 0, 0)?;
         node(&format!("/list-{id}/below"), None, OPEN_ACL_ID, 0, 0)?;
     }
     Ok(std::fs::read(writer.finish(None, Some(Zxid(9)))?.path)?)
 }
 
-/// A list with somebody whom nobody can be here.
+/// An ACL with an identity that no client can authenticate as here.
 fn foreign_list() -> Vec<Acl> {
     let mut list = Acl::read_only();
     list.push(Acl { perms: 31, id: Id::new("sasl", "somebody@ELSEWHERE") });
@@ -73,7 +73,7 @@ fn client(address: SocketAddr) -> Result<Client> {
     Ok(client)
 }
 
-/// All that a client can see on a member that has applied everything.
+/// The tree as a client sees it on a member that has applied all writes.
 fn see(ensemble: &Ensemble, n: usize) -> Result<Tree> {
     let mut tree = tree::read(&mut synced(ensemble, n)?)?;
     tree.retain(|path, _| !path.starts_with("/zookeeper"));
@@ -100,8 +100,8 @@ fn make(client: &mut Client, path: &str, flags: i32) -> Result<Vec<u8>> {
     Ok(body)
 }
 
-/// One post brings the snapshot to all members. Those to the others, at the same time, change
-/// nothing.
+/// One POST restores the snapshot on all members. Later concurrent POSTs to the other members
+/// change nothing.
 fn restores(kind: Kind) -> Result<()> {
     let (mut ensemble, admin) = ensemble(&[kind.clone(), kind.clone(), kind])?;
     ensemble.start_all()?;
@@ -133,7 +133,7 @@ fn restores(kind: Kind) -> Result<()> {
     let record = log.lines().find(|line| line.contains("znode=/many/7\t"));
     let record = record.context("no audit record")?;
     ensure!(record.contains("user=127.0.0.1,any\t") && record.contains("=create\t"), "{record}");
-    // The client has kept its session, and queues their order.
+    // The client has kept its session, and the queue has kept its order.
     let name = make(&mut other, "/queue/n-", 2)?;
     ensure!(name.ends_with(b"/queue/n-0000001000"), "{:?}", String::from_utf8_lossy(&name));
     Ok(())
@@ -149,10 +149,10 @@ fn one_post_restores_an_ensemble_over_raft() -> Result<()> {
     restores(Kind::RAFT)
 }
 
-/// Enough that a restore takes a moment.
+/// Enough nodes for a restore to take a moment.
 const MANY: usize = 20_000;
 
-/// Posts the snapshot, and does something as soon as another member has a part of it.
+/// Posts the snapshot, and calls `interrupt` as soon as another member has part of it.
 fn interrupted<T>(
     ensemble: &mut Ensemble,
     (admin, witness): (SocketAddr, usize),
@@ -186,16 +186,16 @@ fn a_restore_beside_zookeeper_survives_the_loss_of_members() -> Result<()> {
     let (mut ensemble, admin) = ensemble(&[Kind::QUORATE, Kind::QUORATE, reference()])?;
     ensemble.start_led_by_last_voter()?;
     make(&mut client(ensemble.address(1))?, "/old", 0)?;
-    // ZooKeeper leads, and takes no list of a scheme that it does not know.
+    // ZooKeeper leads, and rejects an ACL with a scheme that it does not know.
     let refused = restore(admin[0], &snapshot(1, &[(1, foreign_list())])?);
     ensure!(refused.is_err_and(|error| error.to_string().contains("/list-1: the leader does not")));
     let taken = snapshot(MANY, &[(1, Acl::read_only())])?;
-    // The member that restores dies. The same post to another one goes on.
+    // The restoring member is killed. The same POST to another member resumes the restore.
     let first = interrupted(&mut ensemble, (admin[0], 1), &taken, |ensemble| ensemble.kill(0))?;
     ensure!(first.is_err(), "an answer of a dead member");
     ensemble.start(0)?;
     ensemble.wait_for_all()?;
-    // Then the leader dies, which is ZooKeeper. The restore goes on with the next.
+    // Then the ZooKeeper leader is killed. The restore continues under the next leader.
     let second = interrupted(&mut ensemble, (admin[1], 0), &taken, |ensemble| {
         ensure!(ensemble.leader() == Some(2), "ZooKeeper does not lead");
         ensemble.kill(2)

@@ -1,5 +1,5 @@
-//! The runbook of `docs/operating/ensembles.md`, and the usual mistakes in following it. Where ZAB has
-//! procedures of its own, `zab_operations` tests them.
+//! The runbook in `docs/operating/ensembles.md`, and common mistakes in following it. The `zab`
+//! module tests the procedures that are specific to ZAB.
 
 mod disks;
 mod scaling;
@@ -36,7 +36,7 @@ macro_rules! on_each_engine {
 }
 use on_each_engine;
 
-/// Members that are not started yet.
+/// An ensemble whose members have not been started.
 fn prepared(kind: &Kind, size: usize) -> Result<Ensemble> {
     let mut config = faults::config();
     config.lines.push("standaloneEnabled=false".to_owned());
@@ -51,7 +51,7 @@ fn three(kind: &Kind) -> Result<Ensemble> {
     Ok(ensemble)
 }
 
-/// Creates a node, and tries again if an election gets in the way.
+/// Creates a node, retrying if an election interferes.
 fn write(ensemble: &Ensemble, n: usize, path: &str) -> Result<()> {
     e2e::operator::wait_until("a write is acknowledged", || {
         Ok(ensemble.create(n, path).is_ok() || ensemble.paths(n)?.iter().any(|it| it == path))

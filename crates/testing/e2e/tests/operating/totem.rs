@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use tokio::time::sleep;
 use wire::ErrorCode;
 
-/// Longest test, on a machine that is busy with other things.
+/// The time limit for a test, allowing for a busy machine.
 const TIME_MAX: Duration = Duration::from_secs(150);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -114,7 +114,7 @@ fn a_rolling_restart_changes_a_setting_while_writes_go_on() -> Result<()> {
 #[test]
 fn a_member_that_cannot_dial_catches_up_and_keeps_its_sessions() -> Result<()> {
     let mut ensemble = three(&["commitLogCount=500"])?;
-    // The wrong ports stand in for a firewall. An empty member would not join with them.
+    // The wrong ports simulate a firewall. An empty member could not join with them.
     ensemble.start_all()?;
     ensemble.kill(2)?;
     (0..2).try_for_each(|n| ensemble.prevent_dialling(2, n))?;

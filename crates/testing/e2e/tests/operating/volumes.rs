@@ -1,4 +1,4 @@
-//! Tests how much of its disk a server uses, and that it serves on a small one.
+//! Tests how much disk space a server uses, and that it works on a small volume.
 
 use anyhow::{Context, Result, ensure};
 use e2e::load::{create, read_tree};
@@ -22,7 +22,7 @@ fn config(lines: &[&str]) -> Config {
     Config { lines: lines.map(|line| (*line).to_owned()).collect(), properties: Vec::new() }
 }
 
-/// How many bytes a server's files take up on the disk. The lengths of the files may be larger.
+/// The disk space that a server's files occupy, in bytes. The file lengths may be larger.
 fn taken(server: &Server) -> Result<u64> {
     let files = fs::read_dir(server.data_directory().join("version-2"))?;
     files.map(|file| Ok(file?.metadata()?.blocks() * 512)).sum()

@@ -1,4 +1,5 @@
-//! What operators do to an ensemble over ZAB: replace disks, reuse addresses, edit the files.
+//! Operating an ensemble over ZAB: replacing disks, reusing addresses, and editing configuration
+//! files.
 
 use anyhow::{Result, ensure};
 use e2e::ensemble::{Ensemble, SERVE_TIME_MAX};
@@ -13,7 +14,7 @@ use std::thread;
 use std::time::Duration;
 use wire::quorum::PeerType::{Observer, Participant};
 
-/// Far longer than an election takes that is not held back.
+/// Much longer than an election takes when nothing blocks it.
 const OBSERVATION_TIME: Duration = Duration::from_secs(2);
 
 fn prepared(size: usize) -> Result<Ensemble> {
@@ -103,7 +104,7 @@ fn a_member_of_another_ensemble_at_a_reused_address_is_refused() -> Result<()> {
         (0..3).try_for_each(|n| ensemble.wait_for_log(n, "identity="))?;
         (0..3).try_for_each(|n| ensemble.stop(n))?;
     }
-    // The stranger has the longest history and the largest id, so it would win the election.
+    // The foreign member has the longest history and the highest id, so it would win the election.
     ours.replace_disk(2)?;
     move_data(&theirs.data_directory(2), &ours.data_directory(2))?;
     (0..3).try_for_each(|n| ours.start(n))?;
@@ -126,7 +127,7 @@ fn an_ensemble_founded_by_empty_members_does_not_overwrite_standalone_data() -> 
     ensemble.start(0)?;
     ensemble.wait_for_log(0, "the data of a standalone server")?;
 
-    // The remedy that the message gives.
+    // Apply the remedy that the log message suggests.
     (0..3).try_for_each(|n| ensemble.kill(n))?;
     [1, 2].into_iter().try_for_each(|n| ensemble.replace_disk(n))?;
     [0, 1].into_iter().try_for_each(|n| ensemble.start(n))?;
@@ -138,7 +139,8 @@ fn an_ensemble_founded_by_empty_members_does_not_overwrite_standalone_data() -> 
 /// The order of a StatefulSet: the new members start, then the old ones restart from the highest id.
 #[test]
 fn growing_from_three_voters_to_five_by_edited_files_keeps_one_leader() -> Result<()> {
-    // The old files have the new members as observers, which gives the same voters as leaving them out.
+    // The old files list the new members as observers, which gives the same voters as omitting
+    // them.
     let roles = [Participant, Participant, Participant, Observer, Observer];
     let config = faults::patient_config_of(&Kind::QUORATE);
     let mut ensemble = Ensemble::with_roles(&roles.map(|role| (Kind::QUORATE, role)), config)?;
@@ -161,8 +163,9 @@ fn growing_from_three_voters_to_five_by_edited_files_keeps_one_leader() -> Resul
     ensemble.all_have(&["/0", "/1", "/2"])
 }
 
-/// The files are those of a member that crashed just after it had stored a snapshot: the snapshot has
-/// dropped its undecided reconfiguration, and the file of the pending configuration is still there.
+/// Recreates the files of a member that crashed just after it stored a snapshot: the snapshot
+/// dropped its uncommitted reconfiguration, but the file with the pending configuration still
+/// exists.
 #[test]
 fn a_reconfiguration_that_is_not_in_the_history_is_not_activated() -> Result<()> {
     let mut ensemble = prepared(3)?;
@@ -174,7 +177,8 @@ fn a_reconfiguration_that_is_not_in_the_history_is_not_activated() -> Result<()>
     let without_first = before.lines().filter(|line| line.starts_with("server.")).skip(1);
     let next = without_first.collect::<Vec<_>>().join("\n") + "\nversion=100000001\n";
     fs::write(ensemble.data_directory(2).with_extension("cfg.dynamic.next"), next)?;
-    // `Ensemble::start` would replace the file that names the dynamic one.
+    // `Ensemble::start` would overwrite the `zoo.cfg` that points to the dynamic configuration
+    // file.
     let file = ensemble.data_directory(2).with_extension("cfg");
     let _third = KilledOnDrop(e2e::servers::ours("serve")?.arg(file).stdin(Stdio::null()).spawn()?);
     ensemble.start(1)?;

@@ -1,4 +1,4 @@
-//! What a fencing token is good for: a store that compares it is safe from a holder that slept.
+//! Fencing tokens: a store that checks the token is safe from a lock holder that was paused.
 
 use anyhow::{Result, ensure};
 use e2e::partner::Partner;
@@ -8,7 +8,7 @@ use rustix::process::Signal;
 use std::process::Stdio;
 use test_env::databases::{Kind as Software, Server as Database};
 
-/// The statement of docs/libraries/recipes.md.
+/// The SQL statement from docs/libraries/recipes.md.
 fn update(text: &str) -> String {
     format!(
         "UPDATE report SET text = '{text}', token = $QUORATE_TOKEN \
@@ -16,7 +16,7 @@ fn update(text: &str) -> String {
     )
 }
 
-/// `quorate lock` for a script that writes when it is told to.
+/// Runs `quorate lock` with a script that writes after it reads a line from stdin.
 fn writer(server: &Server, store: &Database, text: &str) -> Result<Partner> {
     let client = store.client()?;
     let script = format!("echo held; read go; {client} \"{}\"", update(text));
@@ -36,7 +36,7 @@ fn a_database_refuses_the_write_of_a_holder_that_slept() -> Result<()> {
 
     let mut sleeper = writer(&server, &store, "old")?;
     ensure!(sleeper.wait()? == "held");
-    // Nobody renews the session now, and nobody ends the command.
+    // Pause `quorate lock`, so that it neither renews the session nor stops the command.
     signal(&sleeper.process, Signal::STOP)?;
     let mut next = writer(&server, &store, "new")?;
     ensure!(next.wait()? == "held");

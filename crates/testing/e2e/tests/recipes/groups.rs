@@ -1,4 +1,5 @@
-//! Groups and services together with programs of Curator and kazoo, on our server and on the reference.
+//! Group membership and service discovery shared with Curator and kazoo programs, on our server and
+//! on the reference.
 
 use anyhow::{Result, ensure};
 use e2e::partner::Partner;
@@ -44,7 +45,7 @@ async fn services_of_curator(client: &Client, partner: &mut Partner) -> Result<(
     ensure!(first.payload["color"] == "red", "{first:?}");
     ensure!(second.payload.to_string().contains("text"), "{second:?}");
 
-    // Java names the class of a payload, and reads no other.
+    // Java tags a payload with its class, and cannot read a payload without that tag.
     let payload: Json = r#"{"@class":"java.util.HashMap","color":"blue"}"#.parse()?;
     let mut ours = Instance::new("shop", "ours").at("here", 443).payload(payload);
     ours.uri_spec.clone_from(&first.uri_spec);

@@ -1,4 +1,4 @@
-//! `quorate lock` and `quorate elect`, also in one line with programs of Curator and kazoo.
+//! `quorate lock` and `quorate elect`, including contention with Curator and kazoo programs.
 
 use anyhow::{Context, Result, ensure};
 use e2e::partner::Partner;
@@ -8,7 +8,7 @@ use std::process::{Command, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
 
-/// Takes a lock, says so, and gives it back when it is told to.
+/// Acquires a lock, prints `held`, and releases the lock after it reads a line from stdin.
 const KAZOO: &str = r#"
 import sys
 from kazoo.client import KazooClient
@@ -40,7 +40,7 @@ class Lock {
 }
 "#;
 
-/// `quorate lock` or `elect` for a command of a shell.
+/// A `quorate lock` or `quorate elect` command that runs a shell script.
 fn held(name: &str, server: &Server, options: &[&str], script: &str) -> Result<Command> {
     let mut command = ours(name)?;
     command.args(["--server", &server.address().to_string(), "--timeout", "4"]).args(options);
@@ -48,7 +48,7 @@ fn held(name: &str, server: &Server, options: &[&str], script: &str) -> Result<C
     Ok(command)
 }
 
-/// What a command of the shell prints.
+/// The output of a `quorate shell` command.
 fn shell(server: &Server, words: &[&str]) -> Result<String> {
     let mut command = ours("shell")?;
     let output = command.args(["-server", &server.address().to_string()]).args(words).output()?;
@@ -56,7 +56,7 @@ fn shell(server: &Server, words: &[&str]) -> Result<String> {
     Ok(String::from_utf8(output.stdout)?)
 }
 
-/// Whether it says nothing, although its node is there.
+/// Whether the partner stays silent although its lock node exists.
 fn is_waiting(partner: &mut Partner, server: &Server) -> Result<bool> {
     while shell(server, &["ls", "/locks/a"])?.matches("00000").count() < 2 {}
     partner.is_silent()
@@ -66,7 +66,7 @@ fn code(command: &mut Command) -> Result<i32> {
     command.status()?.code().context("a signal has ended it")
 }
 
-/// Works at every server.
+/// Checks that must pass against any server.
 fn check(server: &Server) -> Result<()> {
     ensure!(code(&mut held("lock", server, &[], "test $QUORATE_TOKEN -gt 0 && exit 7")?)? == 7);
     let mut wait = held("lock", server, &[], "echo $QUORATE_TOKEN; read line; exit 3")?;
@@ -102,7 +102,7 @@ fn a_command_runs_while_its_lock_is_held_at_zookeeper() -> Result<()> {
 #[test]
 fn a_command_ends_with_its_lock_and_with_its_keeper() -> Result<()> {
     let server = Server::start(Kind::QUORATE, Config::default())?;
-    // It ignores the request to end, and so does what it has started.
+    // The script ignores SIGTERM, and so does its child.
     let script = "trap '' TERM; sleep 1000 & echo $$; wait; sleep 1000";
     let mut holder = Partner::start(held("lock", &server, &["--grace", "1"], script)?)?;
     let pid = holder.wait()?;
@@ -125,7 +125,7 @@ const STUBBORN: &str = "trap '' TERM; (setsid sleep 300 & echo $!); sleep 300";
 #[test]
 fn a_command_is_gone_before_its_session_can_expire() -> Result<()> {
     let server = Server::start(Kind::QUORATE, Config::default())?;
-    // Only the holder is cut off, so the server hands the lock on as early as it may.
+    // Only the holder is disconnected, so the server passes the lock on as early as it may.
     let (proxy, connections) = proxy(server.address())?;
     let mut command = ours("lock")?;
     command.args(["--server", &proxy.to_string(), "--timeout", "6s", "--grace", "1m", "/locks/a"]);
@@ -139,7 +139,7 @@ fn a_command_is_gone_before_its_session_can_expire() -> Result<()> {
     Ok(())
 }
 
-/// Forwards one connection, and no more. The channel gets its socket.
+/// Forwards a single connection, and sends the client's socket to the channel.
 fn proxy(server: SocketAddr) -> Result<(SocketAddr, Receiver<TcpStream>)> {
     let (listener, (sender, connections)) = (TcpListener::bind("127.0.0.1:0")?, channel());
     let address = listener.local_addr()?;
@@ -213,7 +213,7 @@ fn paths_and_times_work_or_are_usage_errors() -> Result<()> {
 
 fn is_running(pid: &str) -> bool {
     let status = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
-    // A process that has ended may wait for somebody to take note.
+    // A process that has exited may remain as a zombie until it is reaped.
     !status.is_empty() && !status.contains(") Z ")
 }
 
@@ -226,7 +226,7 @@ fn the_next_one_leads_when_a_leader_ends() -> Result<()> {
     let mut second = Partner::start(held("elect", &server, &[], "echo $QUORATE_TOKEN")?)?;
     first.process.kill()?;
     ensure!(second.wait()?.parse::<i64>()? > token);
-    // Its command ends at once, and so it leads again.
+    // Its command exits immediately, so it is elected again.
     ensure!(second.wait()?.parse::<i64>()? > token);
     Ok(())
 }

@@ -1,5 +1,6 @@
-//! Fleets in which programs of Curator or kazoo and ours want one lock, while processes are killed
-//! or sleep longer than their sessions, and leaders are cut off from everybody.
+//! Fleets of Curator or kazoo programs and `quorate lock` contend for one lock, while processes are
+//! killed or paused beyond their session timeout, and leaders are isolated from members and
+//! clients.
 
 use anyhow::{Context, Result, ensure};
 use e2e::ensemble::Ensemble;
@@ -18,19 +19,19 @@ use std::time::{Duration, Instant};
 const KAZOO: &str = include_str!("lock_contention/holder.py");
 const CURATOR: &str = include_str!("lock_contention/Holder.java");
 
-/// What happens to a holder.
+/// What the test does to a lock holder.
 #[derive(Clone, Copy, Debug)]
 enum Fate {
-    /// It gives the lock back.
+    /// The holder releases the lock.
     Release,
-    /// It is killed, and its session ends later.
+    /// The holder is killed, and its session expires later.
     Kill,
-    /// It sleeps until another one holds the lock.
+    /// The holder is paused until another program holds the lock.
     Sleep,
 }
 
-/// The fates of one holder after the other. Theirs and ours often take turns, so that each meets all
-/// of them.
+/// The fates of successive holders. Third-party programs and ours often alternate, so this order
+/// gives each kind every fate.
 const FATES: [Fate; 9] = [
     Fate::Release,
     Fate::Sleep,
@@ -44,17 +45,17 @@ const FATES: [Fate; 9] = [
 ];
 /// Which of the programs of a fleet are ours.
 const PROGRAMS: [bool; 4] = [false, true, false, true];
-/// How long nobody may hold the lock: a session has to end, and a JVM to start.
+/// The maximum time without a lock holder: a session has to expire, and a JVM has to start.
 const GAP_MAX: Duration = Duration::from_secs(60);
-/// How long a program may go on when another one holds the lock. All are told that they lose it, but
-/// a JVM that wakes up takes its time.
+/// How long a program may keep running after another has acquired the lock. Every program is
+/// notified of the loss, but a resumed JVM is slow.
 const END_MAX: Duration = Duration::from_secs(20);
-/// How long a fleet says nothing until somebody looks at its line.
+/// How long a fleet must be silent before the test inspects the lock's queue.
 const LOOK_TIME: Duration = Duration::from_millis(100);
-/// How long a leader is cut off: until sessions of 4 s may have ended.
+/// How long a leader is partitioned: long enough for sessions of 4 s to expire.
 const CUT_TIME: Duration = Duration::from_secs(5);
 
-/// Whose programs there are beside ours.
+/// The third-party library that contends with our programs.
 #[derive(Clone, Copy, Debug)]
 enum Library {
     Curator,
@@ -64,11 +65,11 @@ enum Library {
 struct Program {
     partner: Partner,
     is_ours: bool,
-    /// Since when it should have ended.
+    /// The time at which the program lost the lock and should have exited.
     is_late_from: Option<Instant>,
 }
 
-/// Programs that want one lock.
+/// Programs that contend for one lock.
 struct Fleet<'a> {
     library: Library,
     space: &'a Space,
@@ -76,11 +77,11 @@ struct Fleet<'a> {
     servers: &'a str,
     programs: BTreeMap<usize, Program>,
     started: usize,
-    /// What programs say, and `None` when one has ended.
+    /// The programs' output lines, and `None` when a program has exited.
     heard: Receiver<(usize, Option<String>)>,
     speaker: Sender<(usize, Option<String>)>,
     holder: Option<usize>,
-    /// Whether the holder has met its fate.
+    /// Whether the current holder's fate has been applied.
     is_doomed: bool,
     last_token: i64,
 }
@@ -102,17 +103,17 @@ impl Fleet<'_> {
         }
     }
 
-    /// The folder that stands for the lock.
+    /// The path of the lock's parent znode.
     fn folder(&self) -> String {
         format!("/fleet/{:?}", self.library).to_lowercase()
     }
 
-    /// Whether all programs but one stand in the line. Ours start sooner, and would have it for
-    /// themselves.
+    /// Whether all programs but one are queued for the lock. Ours start faster and would otherwise
+    /// monopolize it.
     fn is_complete(&self) -> Result<bool> {
         let mut list = ours("shell")?;
         list.args(["-server", self.servers, "ls", &self.folder()]);
-        // It may come to a leader that is cut off, and then lists nothing.
+        // The shell may connect to a partitioned leader, and then lists nothing.
         let listed = self.space.run(|| Ok(list.output()?))?;
         Ok(String::from_utf8_lossy(&listed.stdout).matches("lock").count() + 1 >= PROGRAMS.len())
     }
@@ -138,13 +139,14 @@ impl Fleet<'_> {
         })?;
         self.started += 1;
         let (number, speaker) = (self.started, self.speaker.clone());
-        // Without a listener the test is over.
+        // If the receiver has been dropped, the test is over.
         partner.listen(move |line| _ = speaker.send((number, line)));
         self.programs.insert(number, Program { partner, is_ours, is_late_from: None });
         Ok(())
     }
 
-    /// Lets each holder meet its fate, and checks that nobody holds the lock beside it.
+    /// Applies a fate to each holder in turn, and checks that no other program holds the lock at
+    /// the same time.
     fn run(&mut self) -> Result<()> {
         PROGRAMS.into_iter().try_for_each(|is_ours| self.start(is_ours))?;
         let mut fates = FATES.into_iter().peekable();
@@ -184,7 +186,7 @@ impl Fleet<'_> {
         }
     }
 
-    /// Somebody else holds the lock now: this program wakes up if it sleeps, and has to end.
+    /// Another program holds the lock now. Resumes this program if it is paused; it must then exit.
     fn is_lost(&mut self, number: usize) -> Result<()> {
         let Some(program) = self.programs.get_mut(&number) else { return Ok(()) };
         program.is_late_from = Some(Instant::now());
@@ -197,7 +199,7 @@ impl Fleet<'_> {
         match fate {
             Fate::Release => {
                 self.holder = None;
-                // If it has ended meanwhile, that is heard next.
+                // If the program has already exited, the next message reports that.
                 let _ = program.partner.say("go");
             }
             Fate::Kill => program.partner.process.kill()?,
@@ -207,15 +209,15 @@ impl Fleet<'_> {
     }
 }
 
-/// A server that has lost the leader goes on answering its clients for some ticks. Meanwhile the
-/// leader ends their sessions, and gives their locks to others.
+/// A server that has lost its leader keeps responding to its clients for a few ticks. Meanwhile the
+/// leader expires their sessions and grants their locks to other clients.
 #[test]
 #[ignore = "needs root"]
 fn a_holder_knows_of_its_loss_though_its_server_does_not() -> Result<()> {
     let mut network = Network::new(4)?;
     let spaces = network.spaces.clone();
     let mut config = config();
-    // Followers hear nothing for 8 s before they give up their leader; the session ends after 2.
+    // Followers time out on a silent leader after 8 s; the session expires after 2 s.
     config.lines.push("syncLimit=40".to_owned());
     let kinds = [Kind::QUORATE, Kind::QUORATE, Kind::QUORATE];
     let mut ensemble = Ensemble::in_spaces(&kinds, config, &spaces[..3])?;
@@ -241,9 +243,9 @@ fn a_holder_knows_of_its_loss_though_its_server_does_not() -> Result<()> {
     })
 }
 
-/// Two fleets at one ensemble, whose leader is cut off twice.
+/// Runs two fleets against one ensemble, whose leader is partitioned twice.
 fn check(kind: &Kind) -> Result<()> {
-    // The last space is that of the programs.
+    // The programs run in the last namespace.
     let mut network = Network::new(4)?;
     let spaces = network.spaces.clone();
     let kinds = [kind.clone(), kind.clone(), kind.clone()];

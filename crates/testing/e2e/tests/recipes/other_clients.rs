@@ -1,4 +1,4 @@
-//! Recipes together with programs of Curator and kazoo, on our server and on the reference.
+//! Recipes shared with Curator and kazoo programs, on our server and on the reference.
 
 use anyhow::{Result, ensure};
 use e2e::partner::Partner;
@@ -9,12 +9,12 @@ use std::time::Duration;
 const KAZOO: &str = include_str!("other_clients/recipes.py");
 const CURATOR: &str = include_str!("other_clients/Recipes.java");
 
-/// A program with the other library, and our client at the same server.
+/// A program that uses the other library, and our client, on the same server.
 struct Pair {
     partner: Partner,
     client: Client,
     layout: Layout,
-    /// The folder that the program has for its nodes.
+    /// The parent znode of the program's nodes.
     root: &'static str,
 }
 
@@ -48,7 +48,7 @@ impl Pair {
         self.partner.ask("give lease")?;
         let second = semaphore.take().await?;
         self.partner.say("take lease")?;
-        // It stands in the line, and may have made its node.
+        // Wait until the partner is queued. It may already have created its node.
         while semaphore.contenders().await?.len() < 3 {}
         ensure!(self.partner.is_silent()?, "there is a third lease");
         first.release().await?;
@@ -88,7 +88,7 @@ impl Pair {
         let item = queue.take().await?;
         ensure!(item.data() == "theirs", "{item:?}");
         queue.put("ours").await?;
-        // It passes the item that is taken.
+        // The partner skips the item that is already taken.
         ensure!(self.partner.ask("take item")? == "ours");
         item.confirm().await?;
         ensure!(queue.try_take().await?.is_none(), "an item comes again");

@@ -1,4 +1,5 @@
-//! Certificates and key stores as `openssl` and `keytool` make them, put to ZooKeeper and to ours.
+//! Certificates and key stores created by `openssl` and `keytool`, tested against ZooKeeper and
+//! Quorate.
 
 mod chains;
 
@@ -37,7 +38,8 @@ fn make(dir: &Path, name: &str, issuer: Option<&str>, kind: &Certificate) -> Res
     )
 }
 
-/// Makes a chain. Returns the name of its last certificate, and writes the others to `NAME.chain`.
+/// Creates a chain. Returns the name of its last certificate, and writes the others to
+/// `NAME.chain`.
 fn make_chain(dir: &Path, name: &str, chain: &[Certificate]) -> Result<String> {
     let names: Vec<String> = (0..chain.len()).map(|depth| format!("{name}-{depth}")).collect();
     for (depth, kind) in chain.iter().enumerate().rev() {
@@ -61,7 +63,7 @@ fn start(kind: Kind, dir: &Path, key_store: &str, lines: &[&str]) -> Result<(Ser
     Ok((Server::start(kind, Config { lines, properties: Vec::new() })?, port))
 }
 
-/// Whether OpenSSL's client gets an answer over TLS. It offers weak certificates too.
+/// Whether the OpenSSL client gets a response over TLS. The client also offers weak certificates.
 fn is_served(dir: &Path, port: u16, options: &str) -> Result<bool> {
     let client = "timeout 60 openssl s_client -quiet -cipher DEFAULT:@SECLEVEL=0";
     let output =
@@ -112,7 +114,7 @@ fn chains_get_the_verdict_that_zookeeper_gives() -> Result<()> {
     causes_are_named(dir)
 }
 
-/// The server logs only one refusal a second, so the library is asked for the causes.
+/// The server logs only one refusal per second, so this gets the causes from the `tls` library.
 fn causes_are_named(dir: &Path) -> Result<()> {
     let store = |name| Some(tls::Store::at(dir.join(name)));
     let (key_store, trust_store) = (store("server.pem"), store("trust.pem"));
@@ -136,7 +138,7 @@ fn causes_are_named(dir: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Each line makes the key store of the name before it, from the files `NAME-0.*` of a chain.
+/// Key store names, each with the command that creates it from the `NAME-0.*` files of a chain.
 const KEY_STORES: [(&str, &str); 14] = [
     ("p521.pem", "cat p521-0.key p521.chain > p521.pem"),
     (

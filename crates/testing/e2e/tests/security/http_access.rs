@@ -65,7 +65,7 @@ impl Drop for Daemon {
     }
 }
 
-/// The status of a GET that leaves the connection open, as the agent's fast path takes it.
+/// The status of a keep-alive GET, which the agent handles on its fast path.
 fn status(address: SocketAddr, path: &str, headers: &str) -> Result<u16> {
     let mut socket = TcpStream::connect(address)?;
     write!(socket, "GET {path} HTTP/1.1\r\n{headers}\r\n\r\n")?;

@@ -1,7 +1,7 @@
-//! An authority whose certificates name a responder on loopback.
+//! A CA whose certificates name an OCSP responder on loopback.
 //!
-//! `openssl ocsp` makes the answers. It does not listen itself, since it would do so on all
-//! addresses of the machine: a thread of the test takes the questions and hands them over.
+//! `openssl ocsp` creates the responses. It does not listen itself, because it would bind all
+//! addresses of the machine. A test thread accepts the requests and passes them to it.
 
 use anyhow::{Context, Result, ensure};
 use e2e::servers::repository;
@@ -15,7 +15,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 use tempfile::TempDir;
 
-/// The responder, and a folder for certificates. It ends with the process.
+/// The OCSP responder and a directory for certificates. The responder runs until the process exits.
 pub(crate) struct Responder {
     folder: Arc<TempDir>,
     address: SocketAddr,
@@ -23,8 +23,7 @@ pub(crate) struct Responder {
 }
 
 impl Responder {
-    /// Starts a responder that knows a good certificate with the number 1, and a revoked one with
-    /// the number 2.
+    /// Starts a responder that reports serial number 1 as good and serial number 2 as revoked.
     pub(crate) fn start() -> Result<Responder> {
         let folder = Arc::new(tempfile::tempdir()?);
         fs::write(folder.path().join("index"), INDEX)?;
@@ -44,17 +43,18 @@ impl Responder {
         Ok(responder)
     }
 
-    /// How many questions have come.
+    /// The number of requests received.
     pub(crate) fn asked(&self) -> usize {
         self.asked.load(Ordering::Relaxed)
     }
 
-    /// A key store with a certificate of this number, which names this path of the responder.
+    /// A key store whose certificate has this serial number and an OCSP URL with this path on the
+    /// responder.
     pub(crate) fn sign(&self, number: u32, path: &str) -> Result<PathBuf> {
         self.sign_for(number, &format!("http://{}{path}", self.address))
     }
 
-    /// A key store with a certificate of this number, which names another responder.
+    /// A key store whose certificate has this serial number and names the responder at `address`.
     pub(crate) fn sign_for(&self, number: u32, address: &str) -> Result<PathBuf> {
         let file = tempfile::Builder::new().suffix(".pem").tempfile_in(self.folder.path())?;
         let (_, path) = file.keep()?;
@@ -76,12 +76,12 @@ impl Responder {
     }
 }
 
-/// A file of the authority.
+/// The path of one of the CA's files.
 pub(crate) fn authority(name: &str) -> PathBuf {
     repository().join("crates/testing/e2e/testdata/revocation").join(name)
 }
 
-/// Its certificate and its key.
+/// The CA's certificate and key.
 fn signer() -> (String, String) {
     let path = |name: &str| authority(name).display().to_string();
     (path("authority.pem"), path("authority.key"))
@@ -103,7 +103,8 @@ pub(crate) fn openssl(arguments: &[&str], input: &[u8]) -> Result<Vec<u8>> {
     Ok(output.stdout)
 }
 
-/// Answers one question: Java puts short ones into the path, ours come as the body.
+/// Responds to one request. Java puts short requests into the URL path; Quorate sends them as the
+/// body.
 fn answer(stream: TcpStream, folder: &Path) -> Result<()> {
     let mut reader = BufReader::new(&stream);
     let (mut request, mut line, mut length) = (String::new(), String::new(), 0);
@@ -146,6 +147,6 @@ fn respond(question: &[u8], folder: &Path) -> Result<Vec<u8>> {
     Ok(fs::read(answer_file)?)
 }
 
-/// What an authority of OpenSSL remembers: state, end, revocation, number, file and subject.
+/// The OpenSSL CA index: status, expiry, revocation, serial number, file and subject.
 const INDEX: &str = "V\t361231000000Z\t\t01\tunknown\t/CN=1\n\
                      R\t361231000000Z\t260203040506Z,keyCompromise\t02\tunknown\t/CN=2\n";

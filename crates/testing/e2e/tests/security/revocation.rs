@@ -1,5 +1,5 @@
-//! Certificates that are asked about online (`ssl.ocsp`, `ssl.quorum.ocsp`), with OpenSSL as the
-//! authority, the responder and the client.
+//! Online revocation checks (`ssl.ocsp`, `ssl.quorum.ocsp`), with OpenSSL as the CA, the OCSP
+//! responder and the client.
 
 use crate::security::responder::{Responder, authority, openssl};
 use anyhow::Result;
@@ -13,7 +13,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 use std::{fs, thread};
 
-/// The settings of a server with this key store that asks about all others.
+/// The settings of a server that uses this key store and checks all peer certificates with OCSP.
 fn settings(prefix: &str, key_store: &Path) -> Vec<String> {
     let trust_store = authority("authority.pem");
     vec![
@@ -25,7 +25,8 @@ fn settings(prefix: &str, key_store: &Path) -> Vec<String> {
 
 const REFUSED: &str = "refused a client at the TLS port";
 
-/// Asks a new server by TLS who it is, with this certificate. Returns what it answers and logs.
+/// Starts a server and sends it `srvr` over TLS with this client certificate. Returns the response
+/// and the server's log.
 fn ask(server: &Path, client: &Path) -> Result<(String, String)> {
     let port = free_port()?;
     let mut lines = settings("ssl", server);
@@ -33,9 +34,9 @@ fn ask(server: &Path, client: &Path) -> Result<(String, String)> {
     let server = Server::start(Kind::QUORATE, Config { lines, properties: Vec::new() })?;
     let (address, client) = (format!("127.0.0.1:{port}"), client.display().to_string());
     let arguments = ["s_client", "-quiet", "-connect", &address, "-cert", &client, "-key", &client];
-    // The client may fail, which is what a part of the tests wants.
+    // The client may fail, which some of the tests expect.
     let answer = openssl(&arguments, b"srvr").unwrap_or_default();
-    // The log is written by a thread of its own, so a refusal may reach the client first.
+    // A separate thread writes the log, so a refusal may reach the client first.
     let deadline = Instant::now() + Duration::from_secs(20);
     while answer.is_empty() && !server.log_tail().contains(REFUSED) && Instant::now() < deadline {
         thread::sleep(Duration::from_millis(20));
@@ -67,7 +68,7 @@ fn a_client_is_served_if_the_responder_calls_its_certificate_good() {
     check(&gone.unwrap(), Some("does not answer: Connection refused"));
 }
 
-/// Three members that ask about each other.
+/// Three members that check each other's certificates with OCSP.
 fn ensemble(kinds: &[Kind; 3], responder: &Responder) -> Result<Ensemble> {
     let mut config = faults::config_of(&kinds[0]);
     config.lines.extend(settings("ssl.quorum", &responder.sign(1, "/")?));

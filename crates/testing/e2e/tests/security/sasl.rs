@@ -1,4 +1,4 @@
-//! Logins by SASL: of clients that are not ours, and between members of both kinds.
+//! SASL authentication of third-party clients, and between ZooKeeper and Quorate members.
 
 use anyhow::{Context, Result, ensure};
 use e2e::ensemble::Ensemble;
@@ -12,7 +12,7 @@ use std::path::Path;
 use std::process::Command;
 use tempfile::NamedTempFile;
 
-/// Connects with kazoo, logs in by DIGEST-MD5, and prints the nodes of the root, or the error.
+/// Connects with kazoo, authenticates with DIGEST-MD5, and prints the root's children or the error.
 const KAZOO: &str = r#"
 import os, sys
 from kazoo.client import KazooClient
@@ -55,7 +55,7 @@ fn jaas(text: &str) -> Result<NamedTempFile> {
     Ok(file)
 }
 
-/// A server that knows the users of this file.
+/// The configuration of a server with the users from this JAAS file.
 fn with_jaas(file: &Path, lines: &[&str]) -> Config {
     Config {
         lines: lines.iter().map(|line| (*line).to_owned()).collect(),
@@ -67,7 +67,7 @@ fn jaas_property(file: &Path) -> String {
     format!("java.security.auth.login.config={}", file.display())
 }
 
-/// What the script prints.
+/// Runs the kazoo script and returns its output.
 fn kazoo(address: SocketAddr, user: &str, password: &str) -> Result<String> {
     let output = Command::new(cache()?.join("kazoo-suite/venv-2.11.0/bin/python"))
         .args(["-c", KAZOO, &address.to_string(), user, password])
@@ -77,7 +77,7 @@ fn kazoo(address: SocketAddr, user: &str, password: &str) -> Result<String> {
     Ok(String::from_utf8(output.stdout)?.trim().to_owned())
 }
 
-/// Who Java's client is to the server, by `whoami` of zkCli.
+/// The Java client's identities on the server, as printed by zkCli's `whoami`.
 fn java(address: SocketAddr, file: &Path) -> Result<String> {
     let classes = match reference() {
         Kind::Reference39 => format!("{}/zookeeper-3.9.5/*", cache()?.display()),
@@ -114,14 +114,14 @@ fn clients_of_others_log_in() -> Result<()> {
     Ok(())
 }
 
-/// Members that log in to each other, and refuse those that do not.
+/// Settings with which members authenticate to each other and reject unauthenticated peers.
 const DEMANDED: [&str; 3] = [
     "quorum.auth.enableSasl=true",
     "quorum.auth.learnerRequireSasl=true",
     "quorum.auth.serverRequireSasl=true",
 ];
 
-/// Writes at each member, and finds all of it at the others.
+/// Writes at each member, and checks that all members have all writes.
 fn write_everywhere(ensemble: &mut Ensemble, round: usize) -> Result<()> {
     ensemble.wait_for_all()?;
     for n in 0..ensemble.size() {
@@ -169,7 +169,7 @@ fn members_over_raft_log_in_to_each_other() -> Result<()> {
     write_everywhere(&mut ensemble, 0)
 }
 
-/// The three steps of ZooKeeper's manual, each member in its turn. There is a quorum all the time.
+/// The three steps from ZooKeeper's manual, each as a rolling restart. A quorum exists throughout.
 #[test]
 fn a_running_ensemble_comes_to_demand_logins() -> Result<()> {
     let file = jaas(JAAS)?;
@@ -188,7 +188,7 @@ fn a_running_ensemble_comes_to_demand_logins() -> Result<()> {
     Ok(())
 }
 
-/// In the middle of such a change some members log in, and some do not yet.
+/// Partway through such a change, some members authenticate and others do not yet.
 #[test]
 #[ignore = "needs ZooKeeper"]
 fn members_that_log_in_go_together_with_members_that_do_not() -> Result<()> {

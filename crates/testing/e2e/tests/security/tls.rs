@@ -1,7 +1,7 @@
-//! TLS between our servers and ZooKeeper's, and with ZooKeeper's client.
+//! TLS between Quorate and ZooKeeper servers, and with ZooKeeper's client.
 //!
-//! All sides use the same certificate, which the trust store has. It lies with the tests of the
-//! crate `tls`.
+//! All sides use the same certificate, which is in the trust store. The files are in the test data
+//! of the `tls` crate.
 
 use crate::operating::admin::ask;
 use anyhow::{Context, Result, ensure};
@@ -17,7 +17,7 @@ use std::process::Command;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use wire::quorum::PeerType::Participant;
 
-/// The settings of key store and trust store, with this beginning.
+/// The key store and trust store settings, with this key prefix.
 fn stores(prefix: &str) -> Vec<String> {
     let folder = repository().join("crates/security/tls/testdata");
     let stores = [("keyStore", "ec.jks"), ("trustStore", "trust.jks")];
@@ -59,8 +59,8 @@ fn links_of_paxos_are_encrypted() {
     check(&[Kind::PAXOS, Kind::PAXOS, Kind::PAXOS]).unwrap();
 }
 
-/// The steps of ZooKeeper's manual: all members accept both, then all connect by TLS, then none
-/// accepts plain text any more.
+/// The steps from ZooKeeper's manual: all members accept both TLS and plaintext, then all connect
+/// with TLS, then none accepts plaintext.
 #[test]
 #[ignore = "needs ZooKeeper"]
 fn an_ensemble_changes_to_tls_under_load() {

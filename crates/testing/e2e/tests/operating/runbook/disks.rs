@@ -1,4 +1,4 @@
-//! Emptied, restored and foreign data directories, and a quorum that is lost.
+//! Wiped, restored and foreign data directories, and loss of quorum.
 
 use super::{on_each_engine, prepared, three, write};
 use anyhow::{Result, ensure};
@@ -77,15 +77,15 @@ fn a_restored_member_and_a_lagging_one_wait_for_the_third(kind: &Kind) -> Result
     ensemble.stop(2)?;
     copy_directory(&ensemble.data_directory(2), copy.path())?;
     ensemble.start_all()?;
-    ensemble.all_have(&["/a"])?; // member 2 syncs what it has seen of that start
+    ensemble.all_have(&["/a"])?; // member 2 syncs its record of that start
     they_wait_for_the_third(ensemble, |ensemble| {
         ensemble.replace_disk(2)?;
         copy_directory(copy.path(), &ensemble.data_directory(2))
     })
 }
 
-/// Members 2 and 3 are restored from copies of their latest starts, which no peer detects. Member 1 keeps
-/// running with a write that they have forgotten.
+/// Members 2 and 3 are restored from copies taken since their latest starts, which no peer detects.
+/// Member 1 keeps running with a write that they have lost.
 fn a_member_with_another_history_stops_and_keeps_its_files(kind: &Kind) -> Result<()> {
     let (mut ensemble, copies) = (three(kind)?, tempfile::tempdir()?);
     let copy = |n: usize| copies.path().join(n.to_string());

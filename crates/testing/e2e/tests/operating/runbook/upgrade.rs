@@ -44,7 +44,7 @@ fn upgrade(kind: &Kind, order: [usize; 3]) -> Result<()> {
     ensemble.all_have(&paths.iter().map(String::as_str).collect::<Vec<_>>())
 }
 
-/// Upgrades one member after the other. Every member acknowledges writes in every mix of releases.
+/// Upgrades one member at a time. Every member must acknowledge writes in every mix of releases.
 fn roll(
     ensemble: &mut Ensemble,
     order: [usize; 3],
@@ -90,5 +90,6 @@ fn write_until(
     }
 }
 
-/// With three transactions for each, the members take snapshots during the upgrade.
+/// Each write takes three transactions, so this many make the members take snapshots during the
+/// upgrade.
 const WRITES_PER_STAGE: usize = 100;

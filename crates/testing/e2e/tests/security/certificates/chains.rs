@@ -1,8 +1,8 @@
-//! The kinds of chain that a client presents, and the right verdicts.
+//! The kinds of certificate chain that a client presents, and the expected verdicts.
 
 use Verdict::{Accepted, OnlyOursAccepts, OnlyOursRefuses, OursNeedsTls13, Refused};
 
-/// How OpenSSL makes one certificate.
+/// How OpenSSL creates one certificate.
 pub(super) struct Certificate {
     /// A command that prints its private key.
     pub(super) key: &'static str,
@@ -12,7 +12,8 @@ pub(super) struct Certificate {
     pub(super) options: &'static str,
 }
 
-/// A refusal holds a part of the cause that we give. `docs/operating/tls.md` lists the differences.
+/// The expected outcome for a chain. A refusal holds part of our error message.
+/// `docs/operating/tls.md` lists the differences from ZooKeeper.
 pub(super) enum Verdict {
     Accepted,
     Refused(&'static str),
@@ -40,7 +41,7 @@ const CA: Certificate = having("basicConstraints=critical,CA:TRUE");
 const RSA_CA: Certificate = CA.with_key(RSA);
 const VERSION_1: Certificate = having("");
 /// The JDK uses a trusted version 1 certificate as an issuer only if it outlives the certificate
-/// that it issued, which is made a moment later.
+/// that it issued, which is created a moment later.
 const VERSION_1_CA: Certificate = VERSION_1.signed("-days 60");
 const FOR_ONE_DOMAIN: Certificate =
     having("basicConstraints=CA:TRUE; nameConstraints=critical,permitted;DNS:a.example");
@@ -53,11 +54,11 @@ const RSA: &str = "openssl genpkey -algorithm RSA";
 const RSA_PSS: &str = "openssl genpkey -algorithm RSA-PSS";
 const RSA_1024: &str = "openssl genrsa 1024";
 
-/// A chain begins with the client's certificate. The trust store has the last one of each chain,
-/// except that of the stranger.
+/// A chain begins with the client's certificate. The trust store contains the last certificate of
+/// each chain, except for the chain `stranger`.
 #[rustfmt::skip]
 pub(super) const CHAINS: &[(&str, &[Certificate], Verdict)] = &[
-    // Who may issue
+    // Issuers
     ("plain", &[PEER, CA], Accepted),
     ("stranger", &[PEER, CA], Refused("UnknownIssuer")),
     ("stored", &[PEER], Accepted),
