@@ -1,4 +1,4 @@
-//! Newtypes for every id and position, so that none can be passed for another.
+//! Newtypes for every id and position, so that the compiler rejects mixing them up.
 
 use std::fmt;
 
@@ -9,7 +9,7 @@ use std::fmt;
 pub struct Zxid(pub i64);
 
 impl Zxid {
-    /// Before every transaction.
+    /// The position before the first transaction.
     pub const ZERO: Zxid = Zxid(0);
 
     /// The position after this one in the same epoch.
@@ -42,7 +42,7 @@ impl fmt::Display for Zxid {
 pub struct SessionId(pub i64);
 
 impl SessionId {
-    /// No session: a fresh connection, or work that the server does for itself.
+    /// No session: used for a new connection, or for the server's internal work.
     pub const NONE: SessionId = SessionId(0);
 }
 
@@ -52,29 +52,29 @@ impl fmt::Display for SessionId {
     }
 }
 
-/// A member of an ensemble (`myid`).
+/// The id of an ensemble member (`myid`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct NodeId(pub u64);
 
-/// One client connection of this server: a slot that is used again, and the count of its uses.
+/// Identifies a client connection of this server by a reusable slot and a generation count.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ConnectionId {
     /// Index into the server's table of connections.
     pub slot: u32,
-    /// Which user of the slot this is: an id of an earlier one matches nothing.
+    /// Distinguishes successive uses of the slot, so that a stale id matches no connection.
     pub generation: u32,
 }
 
 impl ConnectionId {
-    /// No connection: the request comes from the server itself.
+    /// No connection: the request originates in the server itself.
     pub const NONE: ConnectionId = ConnectionId { slot: u32::MAX, generation: 0 };
 }
 
-/// Log sequence number: a position in one member's journal. Never used twice.
+/// Log sequence number: a position in one member's journal. Never reused.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Lsn(pub u64);
 
 impl Lsn {
-    /// Before every record: durable from the start.
+    /// The position before the first record. It is always durable.
     pub const ZERO: Lsn = Lsn(0);
 }

@@ -1,7 +1,11 @@
-//! The vocabulary below everything: ids, time, randomness, timers and the contract of a core.
+//! Basic types that all other crates use: ids, time, randomness, timers and the interface of a
+//! protocol core.
 //!
-//! Nothing here knows ZooKeeper's formats, and nothing here does I/O: time and entropy are
-//! values that a driver passes in, so that the same seed gives the same run.
+//! # Invariants
+//!
+//! - This crate does no I/O and does not depend on ZooKeeper's formats.
+//! - It never reads a clock or a source of entropy. The driver passes both in as values, so the
+//!   same seed reproduces the same run.
 
 mod host;
 mod ids;

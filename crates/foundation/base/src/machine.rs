@@ -1,20 +1,21 @@
-//! The contract that every protocol core keeps.
+//! The interface that every protocol core implements.
 
 use crate::Time;
 
-/// A protocol core. It owns no socket, file, clock, thread, log or source of randomness.
+/// A protocol core: a sans-I/O state machine. It owns no socket, file, clock, thread, log or source
+/// of randomness.
 ///
-/// A driver gives it one fact, performs all of the commands that it answers with, in order, and
-/// only then gives it the next fact.
+/// The driver passes it one input, executes all resulting commands in order, and only then passes
+/// the next input.
 pub trait Machine {
-    /// Facts.
+    /// Events that the driver reports to the core.
     type Input;
-    /// Commands.
+    /// Commands that the driver must execute.
     type Output;
 
-    /// Takes one fact at `now`; appends every command that follows from it to `out`.
+    /// Handles one input at time `now` and appends the resulting commands to `out`.
     fn handle(&mut self, now: Time, input: Self::Input, out: &mut Vec<Self::Output>);
 
-    /// When it needs the input that time has passed, unless another input comes first.
+    /// The time at which the core needs a timer input, unless another input arrives first.
     fn deadline(&self) -> Option<Time>;
 }

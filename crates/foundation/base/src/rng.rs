@@ -1,7 +1,8 @@
-//! A small generator whose stream is ours: a seed replays for as long as the project lives.
+//! A small pseudorandom number generator, implemented here so that a seed produces the same stream
+//! in every release.
 //!
-//! Source: Blackman, Vigna, "Scrambled linear pseudorandom number generators", 2021
-//! (xoshiro256++), seeded by SplitMix64. Not for secrets.
+//! Source: Blackman, Vigna, "Scrambled linear pseudorandom number generators", 2021 (xoshiro256++),
+//! seeded by SplitMix64. Not cryptographically secure.
 
 /// xoshiro256++.
 #[derive(Clone, Debug, Hash)]
@@ -10,7 +11,7 @@ pub struct Rng {
 }
 
 impl Rng {
-    /// The stream of `seed`.
+    /// Creates a generator from `seed`.
     #[must_use]
     pub fn new(seed: u64) -> Rng {
         let mut x = seed;
@@ -22,7 +23,8 @@ impl Rng {
         Rng { state: [split_mix(), split_mix(), split_mix(), split_mix()] }
     }
 
-    /// An independent generator, for a part that must not disturb its parent's stream.
+    /// Creates an independent generator, for a component whose draws must not affect the parent's
+    /// stream.
     #[must_use]
     pub fn fork(&mut self) -> Rng {
         Rng::new(self.next_u64())
@@ -58,7 +60,7 @@ impl Rng {
         }
     }
 
-    /// True once in `one_in` times on average.
+    /// Returns true with probability 1 / `one_in`.
     pub fn one_in(&mut self, one_in: u64) -> bool {
         self.below(one_in) == 0
     }
@@ -68,14 +70,14 @@ impl Rng {
         self.below(100) < percent
     }
 
-    /// One of `items`, which must not be empty.
+    /// Picks a random element of `items`, which must not be empty.
     pub fn pick<'a, T>(&mut self, items: &'a [T]) -> &'a T {
         &items[self.below(items.len() as u64) as usize]
     }
 }
 
-/// Spreads the bits of a word over all of it: a step of SplitMix64. The same for ever, so that hashes
-/// may be made with it which others compute, too.
+/// Mixes the bits of a word with one step of SplitMix64. The function never changes, so it is
+/// suitable for hashes that other processes also compute.
 #[must_use]
 pub const fn mix(word: u64) -> u64 {
     let mut z = word.wrapping_add(STEP);
@@ -84,7 +86,7 @@ pub const fn mix(word: u64) -> u64 {
     z ^ (z >> 31)
 }
 
-/// By which SplitMix64 goes on.
+/// The increment of SplitMix64.
 const STEP: u64 = 0x9e37_79b9_7f4a_7c15;
 
 #[cfg(test)]

@@ -1,4 +1,5 @@
-//! Time as a value: monotonic for every decision, wall time for what clients are shown.
+//! Time as a value: monotonic time for all decisions, wall-clock time for timestamps shown to
+//! clients.
 
 use std::ops::{Add, AddAssign, Sub};
 use std::time::Duration;
@@ -17,13 +18,13 @@ impl Time {
         self.0 / 1_000_000
     }
 
-    /// The time that many milliseconds after the origin.
+    /// The time `ms` milliseconds after the origin.
     #[must_use]
     pub const fn from_millis(ms: u64) -> Time {
         Time(ms * 1_000_000)
     }
 
-    /// How long after `earlier` this is; zero if it is not after it.
+    /// The time elapsed since `earlier`; zero if `earlier` is later.
     #[must_use]
     pub fn since(self, earlier: Time) -> Duration {
         Duration::from_nanos(self.0.saturating_sub(earlier.0))
@@ -50,6 +51,7 @@ impl Sub<Duration> for Time {
     }
 }
 
-/// Wall-clock time: milliseconds since 1970-01-01 UTC. Shown and stored, never compared to decide.
+/// Wall-clock time: milliseconds since 1970-01-01 UTC. It is displayed and stored, but never
+/// compared to make a decision.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct WallTime(pub i64);

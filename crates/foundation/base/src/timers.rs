@@ -1,9 +1,9 @@
-//! One table of named timers for a core: its `deadline()` is the earliest of them.
+//! A table of named timers for a core, whose `deadline()` is the earliest timer.
 
 use crate::Time;
 use std::collections::BTreeMap;
 
-/// Named timers; each name is set at most once at a time.
+/// Named timers, with at most one expiry time per name.
 #[derive(Clone, Debug, Hash)]
 pub struct Timers<Name> {
     due: BTreeMap<Name, Time>,
@@ -16,23 +16,23 @@ impl<Name> Default for Timers<Name> {
 }
 
 impl<Name: Ord + Copy> Timers<Name> {
-    /// Sets `name` to expire at `at`, in place of what it was set to.
+    /// Sets the timer `name` to expire at `at`, replacing any previous expiry time.
     pub fn set(&mut self, name: Name, at: Time) {
         self.due.insert(name, at);
     }
 
-    /// Forgets `name`.
+    /// Cancels the timer `name`.
     pub fn clear(&mut self, name: Name) {
         self.due.remove(&name);
     }
 
-    /// The time at which the first of them expires; `None` if none is set.
+    /// The earliest expiry time; `None` if no timer is set.
     #[must_use]
     pub fn deadline(&self) -> Option<Time> {
         self.due.values().copied().min()
     }
 
-    /// Takes one timer that is due at `now`: the earliest, ties by name.
+    /// Removes and returns the earliest timer that is due at `now`. Ties are broken by name.
     pub fn expired(&mut self, now: Time) -> Option<Name> {
         let (&name, _) =
             self.due.iter().filter(|(_, at)| **at <= now).min_by_key(|(_, at)| **at)?;

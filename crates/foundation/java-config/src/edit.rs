@@ -1,11 +1,11 @@
-//! Writes entries of properties files, and takes entries out of them. All else stays as it is.
+//! Writes and removes entries of properties files, leaving the rest of the file unchanged.
 
 use crate::encoding::decode;
 use crate::entries::{entries, natural_lines};
 use crate::escapes::{escape_into, unescape};
 use crate::{is_blank, trim};
 
-/// Writes one entry as a line without its end. It reads back as `key` and `value`.
+/// Formats one entry as a line without a terminator. The line parses back to `key` and `value`.
 #[must_use]
 pub fn write_entry(key: &str, value: &str) -> String {
     let mut line = String::with_capacity(key.len() + value.len() + 1);
@@ -19,8 +19,8 @@ pub fn write_entry(key: &str, value: &str) -> String {
     line
 }
 
-/// A file without the entries whose keys are to go; all else stays as it is, byte for byte. Not for
-/// a file in UTF-16.
+/// Returns the file without the entries whose keys match `goes`. All other bytes are preserved.
+/// Does not support UTF-16 files.
 #[must_use]
 pub fn without(bytes: &[u8], goes: impl Fn(&str) -> bool) -> Vec<u8> {
     let Ok(letters) = decode(bytes) else { return bytes.to_vec() };
@@ -46,8 +46,8 @@ pub fn without(bytes: &[u8], goes: impl Fn(&str) -> bool) -> Vec<u8> {
     kept
 }
 
-/// Ends the last line, so that a line can be appended that is an entry of its own. If the last line
-/// ends in a backslash, a blank line follows for it to continue with.
+/// Terminates the last line, so that an appended line is a separate entry. If the last line ends in
+/// a backslash, adds a blank line to end the continuation.
 pub fn end_last_line(text: &mut Vec<u8>) {
     // After a single CR this makes a CR LF, which still ends only one line.
     if !matches!(text.last(), None | Some(b'\n')) {

@@ -1,23 +1,24 @@
-//! Turns the bytes of a file into text, and says whether the encoding is certain.
+//! Decodes the bytes of a file, and reports whether the encoding is ambiguous.
 //!
-//! Java reads properties files as ISO-8859-1, a character for each byte, while editors write UTF-8.
-//! For ASCII, and so for all syntax, both are the same. Beyond ASCII callers can keep both readings
-//! for each entry separately: a character in a comment says nothing about the encoding of a path.
-//! Files in UTF-16, which some editors of Windows write and Java cannot read, have a single reading.
+//! Java reads properties files as ISO-8859-1 (one character per byte), while editors write UTF-8.
+//! The two agree for ASCII, and therefore for all syntax. For non-ASCII text, callers can keep both
+//! interpretations for each entry separately, because a character in a comment says nothing about
+//! the encoding of a path. UTF-16 files, which some Windows editors write and Java cannot read, are
+//! unambiguous.
 
 use crate::{BadEscape, trim, unescape};
 use std::borrow::Cow;
 
-/// The characters of a file.
+/// The decoded text of a file.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Letters {
-    /// A character for each byte, as Java reads them. The bytes may be meant as UTF-8.
+    /// One character per byte, as Java reads the file. The bytes may be intended as UTF-8.
     OfBytes(String),
-    /// The characters that were written.
+    /// Text whose encoding is unambiguous.
     Certain(String),
 }
 
-/// The file begins in UTF-16 and then breaks its rules.
+/// The file starts as UTF-16 but is not valid UTF-16.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("it begins in UTF-16 and does not go on in it")]
 pub struct NotText;
@@ -31,11 +32,11 @@ impl Letters {
         }
     }
 
-    /// A key or a value of this text, without its escapes and outer blanks. If the bytes may be meant
-    /// as UTF-8 and are beyond ASCII, the first reading is that, and the second one is Java's.
+    /// Unescapes and trims a key or value of this text. If the bytes are non-ASCII and may be
+    /// intended as UTF-8, returns the UTF-8 interpretation first and Java's interpretation second.
     ///
     /// # Errors
-    /// If an escape names no character.
+    /// If an escape does not denote a character.
     pub fn read(&self, part: &str) -> Result<(String, Option<String>), BadEscape> {
         let by_letter = trim(&unescape(part)?).to_owned();
         let utf_8 = match self {
@@ -58,10 +59,10 @@ impl Letters {
     }
 }
 
-/// Reads the bytes of a file, without the byte order mark.
+/// Decodes the bytes of a file and strips the byte order mark.
 ///
 /// # Errors
-/// If the file begins in UTF-16 and then breaks its rules.
+/// If the file starts as UTF-16 but is not valid UTF-16.
 pub fn decode(bytes: &[u8]) -> Result<Letters, NotText> {
     let Some((order, rest)) = utf_16(bytes) else {
         let bytes = bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes);
@@ -74,15 +75,15 @@ pub fn decode(bytes: &[u8]) -> Result<Letters, NotText> {
     }
 }
 
-/// Takes each character for a byte and reads the bytes as UTF-8; `None` if they are not valid.
+/// Treats each character as a byte and decodes the bytes as UTF-8; `None` if they are invalid.
 #[must_use]
 pub fn as_utf_8(letters: &str) -> Option<String> {
     let bytes = letters.chars().map(|c| u8::try_from(u32::from(c)).ok());
     String::from_utf8(bytes.collect::<Option<Vec<u8>>>()?).ok()
 }
 
-/// A properties file as ZooKeeper can read it: one in UTF-16 becomes ASCII with escapes, any other
-/// is not changed.
+/// Converts a properties file to a form that ZooKeeper can read. A UTF-16 file becomes ASCII with
+/// escapes; any other file is unchanged.
 #[must_use]
 pub fn for_zookeeper(bytes: &[u8]) -> Cow<'_, [u8]> {
     match decode(bytes) {
@@ -91,8 +92,8 @@ pub fn for_zookeeper(bytes: &[u8]) -> Cow<'_, [u8]> {
     }
 }
 
-/// Escapes characters beyond ASCII. If a backslash without meaning is before such a character
-/// already, it becomes the one of the escape.
+/// Escapes non-ASCII characters. If a redundant backslash already precedes such a character, it is
+/// reused as the backslash of the escape.
 fn escaped(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     let mut open = false;
@@ -112,9 +113,8 @@ fn escaped(text: &str) -> String {
 
 type ByteOrder = fn([u8; 2]) -> u16;
 
-/// The byte order and the content of a file in UTF-16; `None` for any other file. UTF-16 is
-/// recognized by its mark, or because every second byte of the first characters is zero, which no
-/// other text has.
+/// The byte order and content of a UTF-16 file; `None` for any other file. UTF-16 is detected by
+/// its byte order mark, or by a zero byte in the first character, which no other text contains.
 fn utf_16(bytes: &[u8]) -> Option<(ByteOrder, &[u8])> {
     let (little, big): (ByteOrder, ByteOrder) = (u16::from_le_bytes, u16::from_be_bytes);
     match bytes {

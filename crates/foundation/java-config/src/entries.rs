@@ -1,41 +1,42 @@
-//! Cuts the text of a properties file into its entries.
+//! Splits the text of a properties file into entries.
 
 use crate::is_blank;
 
-/// One entry as it is written: a line, joined with the lines that continue it.
+/// A logical line: one entry as written, joined with its continuation lines.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Logical {
     /// The number of its first line, from 1.
     pub line: u32,
-    /// Without the backslashes that end lines, and without the blanks that begin them.
+    /// The joined text, without continuation backslashes and without the leading whitespace of each
+    /// line.
     pub text: String,
-    /// Where in `text` each further line begins.
+    /// The offsets in `text` at which the continuation lines begin.
     joints: Vec<usize>,
 }
 
 impl Logical {
-    /// How many lines of the file it takes.
+    /// The number of physical lines that the entry spans.
     #[must_use]
     pub fn lines(&self) -> usize {
         self.joints.len() + 1
     }
 
-    /// What each line has contributed.
+    /// The part of the text from each physical line.
     pub fn parts(&self) -> impl Iterator<Item = &str> {
         let ends = self.joints.iter().copied().chain([self.text.len()]);
         let begins = [0].into_iter().chain(self.joints.iter().copied());
         begins.zip(ends).map(|(begin, end)| &self.text[begin..end])
     }
 
-    /// The key and the value, both with their escapes.
+    /// The key and the value, both still escaped.
     #[must_use]
     pub fn split(&self) -> (&str, &str) {
         split(&self.text)
     }
 }
 
-/// The key and the value of an entry, or of a part of one. The key ends at the first blank, `=` or `:` that no backslash
-/// escapes; one `=` or `:` may follow the blanks.
+/// Splits an entry, or part of one, into key and value. The key ends at the first unescaped
+/// whitespace, `=` or `:`. One `=` or `:` may follow the whitespace.
 #[must_use]
 pub fn split(text: &str) -> (&str, &str) {
     let mut is_escaped = false;
@@ -50,10 +51,12 @@ pub fn split(text: &str) -> (&str, &str) {
     (&text[..end], value.trim_start_matches(is_blank))
 }
 
-/// The entries of a file in their order, without blank lines and comments.
+/// The entries of a file in order, without blank lines and comments.
 ///
-/// A line whose only text is a backslash does not begin an entry: what follows may be a comment.
-/// Deviation: at the end of a file such a line is nothing, and for Java an entry without a key.
+/// A line that contains only a backslash does not begin an entry, so the next line may be a
+/// comment.
+/// Deviation: at the end of a file such a line is ignored, whereas Java reads an entry with an
+/// empty key.
 pub fn entries(text: &str) -> impl Iterator<Item = Logical> {
     let mut lines = (1..).zip(natural_lines(text));
     std::iter::from_fn(move || {
@@ -83,7 +86,7 @@ pub fn entries(text: &str) -> impl Iterator<Item = Logical> {
     })
 }
 
-/// A line without its last backslash, if that continues it: one that is not itself escaped.
+/// If the line ends in an unescaped backslash (a continuation), returns the line without it.
 pub(crate) fn continued(line: &str) -> Option<&str> {
     let backslashes = line.len() - line.trim_end_matches('\\').len();
     if backslashes % 2 == 1 { line.strip_suffix('\\') } else { None }
@@ -110,7 +113,7 @@ mod tests {
     use crate::unescape;
     use proptest::prelude::*;
 
-    /// What `java.util.Properties.load` of JDK 17 makes of these files.
+    /// How `java.util.Properties.load` of JDK 17 parses these files.
     const OF_JAVA: &[(&str, &[(&str, &str)])] = &[
         ("a=1\nb:2\nc 3\nd\t=\t4", &[("a", "1"), ("b", "2"), ("c", "3"), ("d", "4")]),
         ("a \x0c\t= \x0c b ", &[("a", "b ")]),

@@ -3,19 +3,19 @@
 /// Why an escape cannot be read.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BadEscape {
-    /// `\u` comes without 4 hex digits. Java refuses the whole file.
+    /// `\u` is not followed by 4 hex digits. Java rejects the whole file.
     #[error("malformed \\uXXXX escape")]
     Malformed,
-    /// The code is half of a character. Java takes it for text that no encoding can write.
+    /// The code is an unpaired surrogate. Java accepts it, although no encoding can represent it.
     #[error("\\u{0:04x} is half of a surrogate pair")]
     HalfOfPair(u16),
 }
 
-/// A key or a value without its escapes: `\t \n \r \f`, `\uXXXX`, of which two may make one
-/// character, and `\` before any other character, which stands for itself.
+/// Unescapes a key or value. The escapes are `\t \n \r \f`, `\uXXXX` (two may form a surrogate
+/// pair), and `\` before any other character, which yields that character.
 ///
 /// # Errors
-/// If `\u` does not name a character.
+/// If `\u` does not denote a character.
 pub fn unescape(text: &str) -> Result<String, BadEscape> {
     let mut out = String::with_capacity(text.len());
     let mut rest = text;
@@ -37,7 +37,7 @@ pub fn unescape(text: &str) -> Result<String, BadEscape> {
     Ok(out)
 }
 
-/// Reads what follows `\u`, and the second half if that was the first half of a pair.
+/// Parses the digits after `\u`, and also the next escape if they are a high surrogate.
 fn unicode_escape(rest: &mut &str) -> Result<char, BadEscape> {
     let first = hex_unit(rest)?;
     let mut units = vec![first];
@@ -61,8 +61,8 @@ fn hex_unit(rest: &mut &str) -> Result<u16, BadEscape> {
     Ok(unit)
 }
 
-/// Writes a character. Signs that begin comments or separate keys are escaped everywhere, so that
-/// the result is right at any position.
+/// Appends a character, escaped if necessary. Comment markers and key separators are always
+/// escaped, so that the result is valid at any position.
 pub(crate) fn escape_into(line: &mut String, c: char, escape_space: bool) {
     match c {
         '\t' => line.push_str("\\t"),

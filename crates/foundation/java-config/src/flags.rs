@@ -1,33 +1,33 @@
-//! Cuts the flags of a JVM into words, as `SERVER_JVMFLAGS` and `CLIENT_JVMFLAGS` have them:
+//! Splits JVM flags, as found in `SERVER_JVMFLAGS` and `CLIENT_JVMFLAGS`, into words:
 //! `-Dzookeeper.snapCount=5 -Xmx1g`.
 //!
-//! Words end at blanks, as in ZooKeeper's scripts. A quote in the middle of a word is a character of
-//! the value there, and so it is here: `-Dzookeeper.skipACL="yes"` is not `yes`. Deviation: a pair of
-//! quotes around blanks keeps them, where ZooKeeper would not start.
+//! Words end at whitespace, as in ZooKeeper's scripts. As in those scripts, a quote in the middle
+//! of a word is part of the value: `-Dzookeeper.skipACL="yes"` is not `yes`. Deviation: whitespace
+//! between a pair of quotes is preserved, whereas ZooKeeper would fail to start.
 
 /// A word, and where it begins.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Word<P> {
-    /// Its text, up to the first letter that is not known.
+    /// The text of the word, up to the first unknown character.
     pub text: String,
-    /// Whether all of it is known.
+    /// Whether all characters of the word are known.
     pub is_whole: bool,
-    /// The place of its first letter.
+    /// The position of the first character.
     pub at: P,
 }
 
-/// Cuts a text into words.
+/// Splits a text into words.
 pub fn flags(text: &str) -> impl Iterator<Item = String> {
     let letters: Vec<(Option<char>, ())> = text.chars().map(|c| (Some(c), ())).collect();
     words(&letters).into_iter().map(|word| word.text)
 }
 
-/// The variables that a JVM reads by itself, whatever starts it. The first two count before its
-/// command line, and the last one after it.
+/// The environment variables that a JVM reads itself, however it is started. The first two apply
+/// before the command line, and the last one after it.
 pub const OPTION_VARIABLES: [&str; 3] = ["JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS", "_JAVA_OPTIONS"];
 
-/// Rewrites the value of one of the [`OPTION_VARIABLES`] for [`flags`]. The JVM removes quotes
-/// wherever they stand in a word.
+/// Rewrites the value of one of the [`OPTION_VARIABLES`] for [`flags`]. The JVM removes quotes at
+/// any position in a word.
 #[must_use]
 pub fn options_as_flags(text: &str) -> String {
     let (mut words, mut quote) = (vec![String::new()], None);
@@ -47,8 +47,8 @@ pub fn options_as_flags(text: &str) -> String {
     words.iter().filter(|word| !word.is_empty()).map(quoted).collect()
 }
 
-/// Cuts letters into words, each letter with its place. `None` is a part of a word that is not
-/// known, as what only a shell can tell.
+/// Splits characters, each paired with its position, into words. `None` marks an unknown part of a
+/// word, such as an expansion that only a shell can evaluate.
 #[must_use]
 pub fn words<P: Clone>(letters: &[(Option<char>, P)]) -> Vec<Word<P>> {
     let mut words = Vec::new();
@@ -85,7 +85,8 @@ impl<P> Word<P> {
     }
 }
 
-/// The text between a quote and the next one of its kind, if that begins a word or has blanks.
+/// The text between a quote and its closing quote, if the quote begins a word or the text contains
+/// whitespace.
 fn held_by_quotes<P>(
     quote: Option<char>,
     after: &[(Option<char>, P)],

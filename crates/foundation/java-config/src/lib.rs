@@ -1,16 +1,22 @@
-//! Reads text as programs in Java do: properties files, and the flags of a JVM.
+//! Parses configuration as Java programs do: properties files and JVM flags. The [`tls`] module has
+//! ZooKeeper's TLS settings as types.
 //!
-//! Operators share these files and variables between ZooKeeper and Quorate, so both must read the
-//! same in them. The rules are those of `java.util.Properties.load` (JDK 17), and those by which the
-//! start scripts of ZooKeeper cut their variables into words. A file goes through these steps:
+//! Operators share these files and variables between ZooKeeper and Quorate, so both must interpret
+//! them identically. The rules are those of `java.util.Properties.load` (JDK 17), and those by
+//! which ZooKeeper's start scripts split their variables into words. A file is parsed in these
+//! steps:
 //!
 //! 1. [`decode`] turns its bytes into text.
-//! 2. [`entries()`] joins continued lines, and leaves out blank lines and comments.
-//! 3. [`Logical::split`] cuts an entry into key and value.
-//! 4. [`unescape`] reads the escapes of either.
+//! 2. [`entries()`] joins continuation lines, and skips blank lines and comments.
+//! 3. [`Logical::split`] splits an entry into key and value.
+//! 4. [`unescape`] resolves the escapes in the key and the value.
 //!
-//! Nothing here knows a key, opens a file or has a limit: callers bound what they read. No input
-//! causes a panic, and memory stays in proportion to the input.
+//! # Invariants
+//!
+//! - The parsers know no specific key.
+//! - The crate does no I/O and contains no cryptography.
+//! - No input causes a panic, and memory use is proportional to the input. There is no size limit:
+//!   callers must bound the input.
 
 mod edit;
 mod encoding;
@@ -25,13 +31,13 @@ pub use entries::{Logical, entries, split};
 pub use escapes::{BadEscape, unescape};
 pub use flags::{OPTION_VARIABLES, Word, flags, options_as_flags, words};
 
-/// Removes what Java's `String.trim` removes: blanks and control characters.
+/// Trims spaces and control characters, like Java's `String.trim`.
 #[must_use]
 pub fn trim(text: &str) -> &str {
     text.trim_matches(|c| c <= ' ')
 }
 
-/// What Java takes for white space inside a properties file.
+/// Whether Java treats `c` as whitespace in a properties file.
 fn is_blank(c: char) -> bool {
     matches!(c, ' ' | '\t' | '\x0c')
 }

@@ -1,8 +1,9 @@
-//! What an operator sets: the files, and what both sides must prove.
+//! The operator's TLS settings: key and trust stores, and how each side verifies the other.
 //!
-//! These are the settings of ZooKeeper's keys `ssl.*` and `ssl.quorum.*` as types. The defaults are
-//! those for a client of a server, and the safest that ZooKeeper knows. The crate `tls` does what they
-//! say; this one has no cryptography, so that a program can read settings without it.
+//! These types represent ZooKeeper's keys `ssl.*` and `ssl.quorum.*`. The defaults are those for
+//! client connections, and are the safest that ZooKeeper supports. The `tls` crate implements the
+//! settings. This module has no cryptography and does no I/O, so that a program can parse the
+//! settings without that crate.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -10,32 +11,34 @@ use std::path::PathBuf;
 /// The settings of one TLS endpoint, server or client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Options {
-    /// The file with this side's certificate and its private key. A server needs one; a client does
-    /// if the server asks for a certificate.
+    /// The file with this side's certificate and private key. A server always needs one; a client
+    /// needs one if the server requests a certificate.
     pub key_store: Option<Store>,
-    /// The file with the certificates that are trusted: those of authorities, or of the other side
-    /// itself. It is needed wherever the other side's certificate is checked.
+    /// The file with the trusted certificates: CA certificates, or the peer's own certificate.
+    /// Required whenever the peer's certificate is verified.
     pub trust_store: Option<Store>,
-    /// The versions that are spoken; never empty.
+    /// The enabled protocol versions; never empty.
     pub versions: Vec<Version>,
-    /// The cipher suites that may be used, by their names in Java; `None` allows all. Names of
-    /// suites that this library does not have are left out, as long as one remains.
+    /// The enabled cipher suites, by their Java names; `None` allows all. Unsupported suites are
+    /// ignored, as long as at least one suite remains.
     pub cipher_suites: Option<Vec<String>>,
-    /// Whether a server asks its clients for certificates.
+    /// Whether a server requests client certificates.
     pub client_auth: ClientAuth,
-    /// Whether a client checks that the server's certificate has the name that it connected to.
+    /// Whether a client verifies that the server's certificate contains the host name that it
+    /// connected to.
     pub check_server_name: bool,
-    /// Whether a server checks that a client's certificate has the client's address or name.
+    /// Whether a server verifies that a client's certificate contains the client's address or host
+    /// name.
     pub check_client_name: bool,
-    /// Whether a server may look up the name of a client's address, if the certificate does not
-    /// have the address itself. Who controls the DNS then decides which names are right.
+    /// Whether a server may do a reverse DNS lookup of a client's address if the certificate does
+    /// not contain the address. Host name verification is then only as trustworthy as the DNS.
     pub reverse_lookup: bool,
-    /// A file with certificate revocation lists, as PEM or as one list in DER. With it, every
-    /// certificate below a trusted one must be covered by a list that has not expired.
+    /// A file with certificate revocation lists (CRLs), as PEM or as a single CRL in DER. If set,
+    /// every certificate below the trust anchor must be covered by an unexpired CRL.
     pub revocation_lists: Option<PathBuf>,
-    /// Who else is asked whether a certificate is revoked.
+    /// Which online sources are queried for the revocation status of a certificate.
     pub revocation_online: Online,
-    /// Whether files that change on disk are read again while the program runs.
+    /// Whether files that change on disk are reloaded while the program runs.
     pub reload: bool,
 }
 
@@ -62,14 +65,14 @@ impl Default for Options {
 pub struct Store {
     /// The file.
     pub path: PathBuf,
-    /// Its format; `None` tells it by the file's extension, as ZooKeeper does.
+    /// The file format; `None` infers it from the file extension, as ZooKeeper does.
     pub format: Option<Format>,
     /// The password of the file and of the key in it.
     pub password: Password,
 }
 
 impl Store {
-    /// A file without a password, whose extension says its format.
+    /// A store without a password, whose format is inferred from the file extension.
     #[must_use]
     pub fn at(path: impl Into<PathBuf>) -> Store {
         Store { path: path.into(), format: None, password: Password::None }
@@ -86,12 +89,13 @@ pub enum Format {
     Pem,
     /// PKCS#12, extension `p12`.
     Pkcs12,
-    /// A format of BouncyCastle's FIPS library, extension `bcfks`. It is known, and refused.
+    /// A format of BouncyCastle's FIPS library, extension `bcfks`. It is recognized but not
+    /// supported.
     Bcfks,
 }
 
 impl Format {
-    /// The format that a value of `keyStore.type` means, in any case of letters.
+    /// Parses a value of `keyStore.type`, ignoring case.
     #[must_use]
     pub fn named(name: &str) -> Option<Format> {
         match name.to_ascii_uppercase().as_str() {
@@ -104,7 +108,7 @@ impl Format {
     }
 }
 
-/// A password, or where it is. `Debug` does not show it.
+/// A password, or the file that contains it. `Debug` does not show the password.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub enum Password {
     /// The empty password.
@@ -112,7 +116,7 @@ pub enum Password {
     None,
     /// The password itself.
     Text(String),
-    /// A file that holds the password and nothing else, except a line end.
+    /// A file that contains only the password and an optional line terminator.
     File(PathBuf),
 }
 
@@ -126,7 +130,7 @@ impl fmt::Debug for Password {
     }
 }
 
-/// A version of the protocol. Older ones are broken, and this library does not have them.
+/// A TLS protocol version. Older versions are insecure and not supported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Version {
     /// TLS 1.2.
@@ -136,7 +140,7 @@ pub enum Version {
 }
 
 impl Version {
-    /// The version that has this name in Java.
+    /// Parses the Java name of a version.
     #[must_use]
     pub fn named(name: &str) -> Option<Version> {
         match name {
@@ -147,22 +151,23 @@ impl Version {
     }
 }
 
-/// Whether certificates below a trusted one are looked up by the addresses that they name. One of
-/// which nobody can tell whether it is revoked is refused.
+/// Whether certificates below the trust anchor are checked for revocation at the URLs that they
+/// contain. A certificate whose status cannot be determined is rejected.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Online {
-    /// They are not.
+    /// No online checks.
     #[default]
     Off,
-    /// In the revocation lists at these addresses, unless there is a file with lists.
+    /// Fetch the CRLs from these URLs, unless a CRL file is configured.
     Lists,
-    /// By the responders (OCSP) at these addresses, and in the lists if a responder cannot tell.
+    /// Query the OCSP responders at these URLs, and fall back to CRLs if a responder cannot give
+    /// the status.
     Responders,
 }
 
 impl Online {
-    /// Who is asked by the settings `ssl.ocsp` and `ssl.crl` of ZooKeeper. Lists in a file need nobody
-    /// to be asked for them. As in ZooKeeper 3.9, `ocsp` needs no `crl` beside it.
+    /// The mode that ZooKeeper's settings `ssl.ocsp` and `ssl.crl` select. CRLs in a file need no
+    /// online check. As in ZooKeeper 3.9, `ocsp` does not require `crl`.
     #[must_use]
     pub const fn asked(ocsp: bool, crl: bool, has_file: bool) -> Online {
         match (ocsp, crl && !has_file) {
@@ -173,14 +178,15 @@ impl Online {
     }
 }
 
-/// Whether a server asks its clients for certificates.
+/// Whether a server requests client certificates.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ClientAuth {
-    /// It does not ask.
+    /// The server does not request a certificate.
     None,
-    /// It asks. A client without a certificate may go on, one with a bad certificate may not.
+    /// The server requests a certificate. It accepts a client without one, but rejects a client
+    /// with an invalid one.
     Want,
-    /// It refuses clients without a certificate.
+    /// The server rejects clients without a certificate.
     #[default]
     Need,
 }

@@ -2,16 +2,16 @@
 
 use std::borrow::Cow;
 
-/// Why bytes cannot be read as the record that was asked for.
+/// Why the input cannot be decoded as the requested record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     /// The input is shorter than the record.
     #[error("the record ends {missing} bytes early")]
     Truncated {
-        /// How many bytes more the field under way needs.
+        /// How many more bytes the current field needs.
         missing: usize,
     },
-    /// A length or count that no sender may use.
+    /// An invalid length or count.
     #[error("a length of {0} is not allowed")]
     BadLength(i32),
     /// A value outside of its type's range.
@@ -25,7 +25,7 @@ pub struct Reader<'a> {
     rest: &'a [u8],
     /// Longest string or buffer that is accepted, in bytes.
     length_max: usize,
-    /// Whether strings are only measured.
+    /// Whether strings are skipped instead of decoded.
     skims: bool,
 }
 
@@ -42,20 +42,21 @@ impl<'a> Reader<'a> {
         Reader { rest: input, length_max, skims: false }
     }
 
-    /// A reader for a record of which only the shape matters: strings read as empty, which spares
-    /// a look at each of their bytes. No bytes fail to be a string, so the shape is all there is.
+    /// A reader that only checks the structure of a record. Strings read as empty, which avoids
+    /// scanning their bytes. Any bytes are a valid string, so this accepts the same input as a
+    /// normal reader.
     #[must_use]
     pub fn skimming(input: &'a [u8]) -> Reader<'a> {
         Reader { skims: true, ..Reader::new(input) }
     }
 
-    /// The bytes that were not read yet.
+    /// The unread bytes.
     #[must_use]
     pub fn rest(&self) -> &'a [u8] {
         self.rest
     }
 
-    /// Whether all is read.
+    /// Whether all input has been read.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.rest.is_empty()
@@ -138,8 +139,8 @@ impl<'a> Reader<'a> {
         Ok(if self.skims { bytes.map(|_| Cow::Borrowed("")) } else { bytes.map(text) })
     }
 
-    /// The count of a vector; `None` for null. Other negative counts read as empty. A count that
-    /// the rest of the input cannot hold, at `element_size_min` bytes each, is refused.
+    /// The element count of a vector; `None` for null. Other negative counts read as empty. Rejects
+    /// a count that the remaining input cannot hold at `element_size_min` bytes per element.
     ///
     /// # Errors
     /// [`Error::Truncated`].
@@ -158,8 +159,9 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// Bytes as text. A surrogate of three bytes, of which Java's writer makes two for each character
-/// beyond the first plane, is one U+FFFD to its reader and not one for each byte.
+/// Decodes bytes as lossy UTF-8. Java's writer encodes a character outside the Basic Multilingual
+/// Plane as two three-byte surrogates. As in Java's reader, each surrogate becomes one U+FFFD, not
+/// one per byte.
 #[inline]
 fn text(bytes: &[u8]) -> Cow<'_, str> {
     match std::str::from_utf8(bytes) {

@@ -1,5 +1,5 @@
-//! Properties of the primitives: what is written reads back, what is cut is missed, what follows
-//! is left alone.
+//! Property tests of the primitives: values round-trip, truncation is detected, and trailing bytes
+//! are left unread.
 
 use crate::{Decode, Encode, Error, Reader, Writer, put_string};
 use proptest::prelude::*;
@@ -42,7 +42,7 @@ impl Field {
         }
     }
 
-    /// A field of the same type as this one.
+    /// Reads a field of the same type as this one.
     fn read(&self, from: &mut Reader<'_>) -> Result<Field, Error> {
         Ok(match self {
             Field::Int(_) => Field::Int(from.int()?),
@@ -111,8 +111,8 @@ proptest! {
     ) {
         let mut reader = Reader::new(&bytes);
         if let Ok(read) = decoded(&fields, &mut reader) {
-            // Nothing that was read can be larger than the bytes that it came from, but for
-            // replacement characters, which take three for one.
+            // Decoded values are never larger than their input, except that a three-byte
+            // replacement character can replace a single byte.
             let size = bytes.len() - reader.rest().len();
             prop_assert!(encoded(&read).len() <= 3 * size);
         }

@@ -1,4 +1,4 @@
-//! Writing: free functions for hand-made records, and a chain for the rest.
+//! Serialization: free functions for hand-written encoders, and a chainable writer for the rest.
 
 use crate::Encode;
 
@@ -23,7 +23,7 @@ pub fn put_bool(out: &mut Vec<u8>, value: bool) {
 /// Appends a buffer, or null.
 ///
 /// # Panics
-/// If the buffer is longer than 2^31 - 1 bytes, which no bounded input can make.
+/// If the buffer is longer than 2^31 - 1 bytes, which cannot happen with bounded input.
 #[inline]
 pub fn put_buffer(out: &mut Vec<u8>, value: Option<&[u8]>) {
     match value {

@@ -1,12 +1,12 @@
-//! The advanced kind of summary: percentiles from a small log-linear histogram.
+//! ZooKeeper's "advanced" summary, with percentiles from a small log-linear histogram.
 //!
-//! Values below 128 are kept exactly, greater ones with an error of at most 1/128. Every value
-//! since the start counts alike, where ZooKeeper keeps a random sample of 4096. The buckets
-//! grow to the greatest value that was seen: nothing recorded, nothing allocated.
+//! Values below 128 are stored exactly, larger ones with a relative error of at most 1/128. All
+//! values since startup have equal weight, whereas ZooKeeper keeps a random sample of 4096. Buckets
+//! are allocated up to the largest recorded value, so an empty distribution allocates nothing.
 
 use crate::Summary;
 
-/// A summary that knows its percentiles. The unit is the recorder's.
+/// A summary with percentiles. The caller chooses the unit.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Distribution {
     summary: Summary,
@@ -14,12 +14,12 @@ pub struct Distribution {
 }
 
 impl Distribution {
-    /// Takes one value.
+    /// Records one value.
     pub fn record(&mut self, value: u64) {
         self.record_many(value, 1);
     }
 
-    /// Takes the same value so many times.
+    /// Records `value` `times` times.
     pub fn record_many(&mut self, value: u64, times: u64) {
         if times == 0 {
             return;
@@ -32,7 +32,7 @@ impl Distribution {
         self.buckets[bucket] += times;
     }
 
-    /// Takes all values of `other`.
+    /// Adds all values of `other`.
     pub fn merge(&mut self, other: &Distribution) {
         self.summary.merge(&other.summary);
         if self.buckets.len() < other.buckets.len() {
@@ -41,8 +41,8 @@ impl Distribution {
         self.buckets.iter_mut().zip(&other.buckets).for_each(|(mine, theirs)| *mine += theirs);
     }
 
-    /// The values that came since `earlier`, a copy of this distribution. If it was reset
-    /// meanwhile, these are all that it has.
+    /// The values recorded since `earlier`, an older copy of this distribution. If the distribution
+    /// was reset in the meantime, returns all of its values.
     #[must_use]
     pub fn since(&self, earlier: &Distribution) -> Distribution {
         let before = earlier.buckets.iter().copied().chain(std::iter::repeat(0));
@@ -56,14 +56,14 @@ impl Distribution {
         newer
     }
 
-    /// Average, least, greatest, count and sum.
+    /// Average, minimum, maximum, count and sum.
     #[must_use]
     pub fn summary(&self) -> &Summary {
         &self.summary
     }
 
-    /// The value below which `quantile` (0 to 1) of the values are, interpolated between two
-    /// neighbours and rounded half up; 0 if there was none.
+    /// The value at `quantile` (0 to 1), interpolated between the two neighbouring values and
+    /// rounded half up; 0 if the distribution is empty.
     #[must_use]
     pub fn quantile(&self, quantile: f64) -> u64 {
         let count = self.summary.count();
@@ -82,7 +82,7 @@ impl Distribution {
         (lower + (position - index as f64) * (upper - lower) + 0.5) as u64
     }
 
-    /// The value of that rank, counted from 1.
+    /// The value with the given 1-based rank.
     fn ranked(&self, rank: u64) -> u64 {
         let mut seen = 0;
         let bucket = self.buckets.iter().position(|count| {
@@ -93,10 +93,10 @@ impl Distribution {
     }
 }
 
-/// Below this every value has a bucket of its own.
+/// Values that fit in this many bits have a bucket each.
 const EXACT_BITS: u32 = 7;
 const EXACT: usize = 1 << EXACT_BITS;
-/// Buckets per power of two above that.
+/// Buckets per power of two for larger values.
 const STEPS: usize = EXACT / 2;
 
 fn bucket_of(value: u64) -> usize {

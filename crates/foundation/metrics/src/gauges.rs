@@ -1,4 +1,4 @@
-//! Gauges: values that are looked up at the moment that somebody asks.
+//! Gauges: values that are sampled when metrics are requested.
 
 use crate::Value;
 use crate::table::{Declared, Kind};
@@ -20,7 +20,7 @@ macro_rules! gauges {
         }
 
         impl $block {
-            /// The rows of the table.
+            /// The declarations of these gauges.
             pub const DECLARED: &'static [Declared] = &[$($( Declared {
                 name: stringify!($name),
                 kind: Kind::Gauge,
@@ -37,7 +37,7 @@ macro_rules! gauges {
 }
 
 gauges! {
-    /// The values of one server. Latencies, packets and reply sizes are in [`crate::Traffic`].
+    /// The gauges of one server. Latencies, packets and reply sizes are in [`crate::Traffic`].
     pub struct Gauges {
         connections {
             num_alive_connections: i64 = "Connections that are open.",
@@ -63,77 +63,77 @@ gauges! {
         }
     }
     and {
-        /// How many voters the ensemble has; `None` on a standalone server.
+        /// The number of voters in the ensemble; `None` on a standalone server.
         quorum_size: Option<i64>,
-        /// In how many settings connected members differ from this one; `None` over ZAB.
+        /// The number of settings in which connected members differ from this one; `None` with ZAB.
         differing_settings_count: Option<i64>,
-        /// When the certificate for clients expires; `None` without TLS.
+        /// When the certificate for client connections expires; `None` without TLS.
         client_cert_expiry_timestamp_seconds: Option<i64>,
-        /// When the certificate for members expires; `None` without TLS.
+        /// When the certificate for quorum connections expires; `None` without TLS.
         quorum_cert_expiry_timestamp_seconds: Option<i64>,
-        /// Observers that follow this follower; `None` if it accepts none.
+        /// Observers that sync from this follower; `None` if it accepts no observers.
         synced_observers: Option<i64>,
-        /// A leader's values; `None` elsewhere.
+        /// The leader's gauges; `None` on other servers.
         leader: Option<LeaderGauges>,
-        /// The values of a member over Totem; `None` over another engine.
+        /// The gauges of the Totem ring; `None` with other engines.
         ring: Option<RingGauges>,
-        /// The values of each namespace that has a quota.
+        /// The gauges of each namespace that has a quota.
         quotas: Vec<QuotaGauges>,
     }
 }
 
-/// The values that only a leader has.
+/// The gauges that only a leader has.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LeaderGauges {
     /// Connected followers and observers.
     pub learners: i64,
     /// Voters that are up to date.
     pub synced_followers: i64,
-    /// Followers without a vote that are up to date.
+    /// Non-voting followers that are up to date.
     pub synced_non_voting_followers: i64,
     /// Observers that are up to date.
     pub synced_observers: i64,
-    /// Syncs that wait for a commit.
+    /// Sync requests that are waiting for a commit.
     pub pending_syncs: i64,
-    /// Milliseconds of this leadership.
+    /// Milliseconds since this server became leader.
     pub leader_uptime: i64,
-    /// Bytes of proposals.
+    /// Proposal sizes in bytes.
     pub proposal_sizes: Sizes,
 }
 
-/// What a member of Totem's ring has counted since its start.
+/// Counts of a Totem ring member since it started.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RingGauges {
-    /// Times that the token has come.
+    /// Times that this member has received the token.
     pub rotations: i64,
-    /// Packets that this member has sent again.
+    /// Packets that this member has retransmitted.
     pub packets_resent: i64,
-    /// Tokens that this member has sent again.
+    /// Tokens that this member has retransmitted.
     pub tokens_resent: i64,
     /// Times that the token was lost.
     pub tokens_lost: i64,
-    /// Rings that it has been in.
+    /// Rings that this member has joined.
     pub changes: i64,
-    /// Datagrams that it has sent by UDP.
+    /// UDP datagrams sent.
     pub datagrams_sent: i64,
-    /// Datagrams of other members that have come by UDP.
+    /// UDP datagrams received from other members.
     pub datagrams_received: i64,
-    /// Datagrams that it has dropped: those of strangers, replays and garbage.
+    /// Datagrams dropped because they were from unknown senders, replayed or malformed.
     pub datagrams_refused: i64,
 }
 
-/// The quotas of one namespace, the first component of a path, and how much of them is used.
+/// The quota limits and usage of one namespace (the first component of a path).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct QuotaGauges {
-    /// Its name.
+    /// The name of the namespace.
     pub namespace: String,
-    /// Nodes allowed.
+    /// The limit on the number of znodes.
     pub count_limit: i64,
-    /// Bytes allowed.
+    /// The limit in bytes.
     pub bytes_limit: i64,
-    /// Nodes that exist.
+    /// The current number of znodes.
     pub count_usage: i64,
-    /// Bytes that they hold.
+    /// The current size of the znodes in bytes.
     pub bytes_usage: i64,
 }
 
@@ -147,7 +147,7 @@ impl Gauges {
         }
     }
 
-    /// Those without a key.
+    /// Visits the gauges that have no key.
     pub(crate) fn each_single(&self, visit: &mut dyn FnMut(&str, Value<'_>)) {
         self.each_plain(visit);
         if let Some(size) = self.quorum_size {
@@ -210,7 +210,7 @@ impl RingGauges {
 }
 
 impl QuotaGauges {
-    /// Its gauges without the key.
+    /// The names and values of the gauges, without the namespace key.
     pub(crate) fn values(&self) -> [(&'static str, i64); 4] {
         [
             ("quota_count_limit_per_namespace", self.count_limit),
@@ -221,7 +221,7 @@ impl QuotaGauges {
     }
 }
 
-/// The gauges that [`crate::Traffic`], a member or a leader shows.
+/// The gauges reported by [`crate::Traffic`], an ensemble member or a leader.
 pub(crate) const OTHER_GAUGES: &[Declared] = &[
     gauge("avg_latency", "traffic", "Average milliseconds from a request to its reply."),
     gauge("min_latency", "traffic", "The least of them."),

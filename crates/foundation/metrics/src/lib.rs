@@ -1,12 +1,16 @@
-//! Counters, gauges and summaries of one node, and their views in `mntr` and for Prometheus.
+//! Counters, gauges and summaries of one server, and their output for `mntr` and Prometheus.
 //!
-//! All of them are plain fields: nothing is global, so that a simulation can have many nodes, and
-//! nothing is atomic. A thread or a connection counts into a block of its own ([`Metrics`],
-//! [`Traffic`]); the blocks are merged when the numbers are asked for.
+//! All metrics are plain, non-atomic fields. Each thread or connection records into its own block
+//! ([`Metrics`], [`Traffic`]), and the blocks are merged when metrics are requested.
 //!
-//! Names, kinds and formats are those of ZooKeeper 3.9.5's default provider. Metrics of machinery
-//! that this server does not have are listed as `absent` in the tables: they are shown, always
-//! zero, as an idle Java server shows them, so that dashboards do not break.
+//! Names, kinds and formats are those of ZooKeeper 3.9.5's default provider. Metrics of components
+//! that this server does not have are marked `absent` in the tables. They are always reported as
+//! zero, as on an idle Java server, so that dashboards do not break.
+//!
+//! # Invariants
+//!
+//! - There is no global state, so one simulation can run many servers.
+//! - No metric name is declared twice.
 
 mod distribution;
 mod gauges;

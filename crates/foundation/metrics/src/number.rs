@@ -1,4 +1,4 @@
-//! Decimal numbers as Java prints them, because monitoring compares and parses that text.
+//! Formats decimal numbers as Java does, because monitoring tools compare and parse that text.
 
 /// The text of `Double.toString`: at least one decimal, and an exponent outside 0.001 to 10^7.
 #[must_use]

@@ -1,10 +1,10 @@
-//! All metrics in the text format of Prometheus, version 0.0.4.
+//! All metrics in the Prometheus text format, version 0.0.4.
 //!
 //! Names, types and labels are those of ZooKeeper's provider. Its client library writes counters
-//! without `_total` in ZooKeeper 3.9 and with it from 3.10 on, and dashboards exist for both, so
-//! each counter is there under both names. The quantiles are those of both versions.
+//! without `_total` in ZooKeeper 3.9 and with it from 3.10 on. Dashboards exist for both, so each
+//! counter is exported under both names. The quantiles of both versions are exported too.
 //!
-//! Deviation: without values a quantile is 0 where ZooKeeper shows NaN, which breaks sums.
+//! Deviation: a quantile with no values is 0, whereas ZooKeeper reports NaN, which breaks sums.
 
 use crate::gauges::OTHER_GAUGES;
 use crate::view::each_of_traffic;
@@ -12,7 +12,8 @@ use crate::{Declared, Distribution, Gauges, Metrics, Summary, Value, View};
 use std::collections::BTreeMap;
 use std::fmt::{Display, Write};
 
-/// The text of all metrics. Quantiles tell of what came since `earlier`, a copy of the metrics.
+/// Renders all metrics. Quantiles cover the values recorded since `earlier`, an older copy of the
+/// metrics.
 #[must_use]
 pub fn prometheus(view: &View<'_>, earlier: &Metrics) -> String {
     let mut page = Page { text: String::with_capacity(PAGE_SIZE), gauges: gauges() };
@@ -32,14 +33,14 @@ pub fn prometheus(view: &View<'_>, earlier: &Metrics) -> String {
     page.text
 }
 
-/// The quantiles of summaries with one.
+/// The single quantile of basic summaries.
 const BASIC: [f64; 1] = [0.5];
-/// The quantiles of summaries with several: ZooKeeper 3.9 has 0.9, and 3.10 has 0.95.
+/// The quantiles of advanced summaries. ZooKeeper 3.9 has 0.9, and 3.10 has 0.95.
 const ADVANCED: [f64; 4] = [0.5, 0.9, 0.95, 0.99];
 /// About 1100 lines of 60 bytes.
 const PAGE_SIZE: usize = 80 << 10;
 
-/// The help of each gauge, by its name.
+/// The help text of each gauge, by name.
 fn gauges() -> BTreeMap<&'static str, &'static str> {
     Gauges::DECLARED.iter().chain(OTHER_GAUGES).map(|row| (row.name, row.help)).collect()
 }
@@ -49,7 +50,7 @@ struct Page {
     gauges: BTreeMap<&'static str, &'static str>,
 }
 
-/// One series of a summary: its key, what it has counted, and its newer values if they are known.
+/// One series of a summary: its key, its totals, and its recent values if available.
 type Series<'a> = (Option<&'a str>, &'a Summary, Option<&'a Distribution>);
 
 impl Page {
@@ -64,7 +65,7 @@ impl Page {
 
     fn gauge(&mut self, name: &str, value: Value<'_>) {
         let value = match value {
-            Value::Text(_) => return, // no number
+            Value::Text(_) => return, // not numeric
             Value::Integer(number) => number as f64,
             Value::Decimal(number) => number,
         };
@@ -130,7 +131,8 @@ impl Page {
         }
     }
 
-    /// The summaries with a key. Those of namespaces keep no values, so they have no quantiles.
+    /// Writes the keyed summaries. Per-namespace summaries store no values, so they have no
+    /// quantiles.
     fn sets(&mut self, metrics: &Metrics, earlier: &Metrics) {
         let (sets, before) = (&metrics.sets, &earlier.sets);
         for (name, help, set) in [
@@ -171,7 +173,7 @@ impl Page {
     }
 }
 
-/// The value of a label. Namespaces are the clients' to invent.
+/// Escapes a label value, which is necessary because clients choose the namespace names.
 fn escaped(key: &str) -> String {
     key.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n")
 }

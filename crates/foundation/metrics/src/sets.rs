@@ -2,7 +2,8 @@
 
 use crate::{Distribution, Summary};
 
-/// How many keys a set remembers. Namespaces are the clients' to invent; later ones are not shown.
+/// The maximum number of keys in a set. Clients choose the namespace names, so keys beyond this
+/// limit are not reported.
 pub const KEYS_MAX: usize = 1000;
 
 /// A value per key.
@@ -10,11 +11,11 @@ pub const KEYS_MAX: usize = 1000;
 pub struct Keyed<T> {
     /// Sorted by key.
     values: Vec<(String, T)>,
-    /// The one that was asked for last: mostly the next one, too.
+    /// The index of the most recently used key, which is usually also the next one requested.
     last: usize,
 }
 
-/// Sets are equal if their values are: `last` only makes a search shorter.
+/// Compares only the values: `last` is just a lookup cache.
 impl<T: PartialEq> PartialEq for Keyed<T> {
     fn eq(&self, other: &Self) -> bool {
         self.values == other.values
@@ -24,7 +25,7 @@ impl<T: PartialEq> PartialEq for Keyed<T> {
 impl<T: Eq> Eq for Keyed<T> {}
 
 impl<T: Default> Keyed<T> {
-    /// The value of `key`, made at its first use; `None` if there are too many keys already.
+    /// The value of `key`, created on first use; `None` if the key is new and the set is full.
     pub fn of(&mut self, key: &str) -> Option<&mut T> {
         if self.values.get(self.last).is_none_or(|(last, _)| last != key) {
             self.last = self.place(key)?;
@@ -32,8 +33,8 @@ impl<T: Default> Keyed<T> {
         self.values.get_mut(self.last).map(|(_, value)| value)
     }
 
-    /// The value that was asked for last, if its key is the right one: for a caller to whom making
-    /// a key costs something.
+    /// The most recently used value, if its key satisfies `is_right`. Lets the caller avoid the
+    /// cost of building a key.
     pub fn last_if(&mut self, is_right: impl FnOnce(&str) -> bool) -> Option<&mut T> {
         let (last, value) = self.values.get_mut(self.last)?;
         if is_right(last) { Some(value) } else { None }
@@ -50,7 +51,7 @@ impl<T: Default> Keyed<T> {
         }
     }
 
-    /// All of them, by key.
+    /// All keys and values, sorted by key.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &T)> {
         self.values.iter().map(|(key, value)| (key.as_str(), value))
     }
@@ -64,25 +65,25 @@ impl<T: Default> Keyed<T> {
     }
 }
 
-/// The sets, under ZooKeeper's names. A set without keys shows nothing.
+/// The keyed metrics, under ZooKeeper's names. A set without keys produces no output.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Sets {
-    /// Writes that a quota refused, by namespace.
+    /// Writes rejected by a quota, by namespace.
     pub quota_exceeded_error_per_namespace: Keyed<u64>,
     /// Bytes of path and data of each write, by namespace.
     pub write_per_namespace: Keyed<Summary>,
     /// Bytes of path, data and stat of each read, by namespace.
     pub read_per_namespace: Keyed<Summary>,
-    /// Packets that wait for a learner when one is added, by the learner's id.
+    /// Packets in a learner's queue, sampled at each enqueue, by learner id.
     pub learner_handler_qp_size: Keyed<Summary>,
-    /// Milliseconds that packets wait for a learner, by the learner's id.
+    /// Milliseconds that packets spend in a learner's queue, by learner id.
     pub learner_handler_qp_time_ms: Keyed<Distribution>,
     /// Milliseconds from a proposal to a voter's acknowledgement, by the voter's id.
     pub ack_latency: Keyed<Distribution>,
 }
 
 impl Sets {
-    /// Takes all values of `other`.
+    /// Adds all values of `other`.
     pub fn merge(&mut self, other: &Sets) {
         self.quota_exceeded_error_per_namespace
             .merge(&other.quota_exceeded_error_per_namespace, |mine, theirs| *mine += theirs);

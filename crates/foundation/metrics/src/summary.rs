@@ -1,6 +1,6 @@
-//! The basic kind of summary: how many, how much, and between what.
+//! ZooKeeper's "basic" summary: count, sum, minimum and maximum.
 
-/// Average, least, greatest, count and sum of what was recorded. The unit is the recorder's.
+/// Average, minimum, maximum, count and sum of the recorded values. The caller chooses the unit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Summary {
     count: u64,
@@ -16,7 +16,7 @@ impl Default for Summary {
 }
 
 impl Summary {
-    /// Takes one value.
+    /// Records one value.
     #[inline]
     pub fn record(&mut self, value: u64) {
         self.count += 1;
@@ -25,7 +25,7 @@ impl Summary {
         self.max = self.max.max(value);
     }
 
-    /// Takes the same value so many times.
+    /// Records `value` `times` times.
     #[inline]
     pub fn record_many(&mut self, value: u64, times: u64) {
         if times > 0 {
@@ -36,7 +36,7 @@ impl Summary {
         }
     }
 
-    /// Takes all values of `other`.
+    /// Adds all values of `other`.
     pub fn merge(&mut self, other: &Summary) {
         self.count += other.count;
         self.sum = self.sum.saturating_add(other.sum);
@@ -44,31 +44,31 @@ impl Summary {
         self.max = self.max.max(other.max);
     }
 
-    /// How many values there were.
+    /// The number of recorded values.
     #[must_use]
     pub fn count(&self) -> u64 {
         self.count
     }
 
-    /// Their sum.
+    /// The sum of the recorded values.
     #[must_use]
     pub fn sum(&self) -> u64 {
         self.sum
     }
 
-    /// The least; 0 if there was none.
+    /// The minimum; 0 if the summary is empty.
     #[must_use]
     pub fn min(&self) -> u64 {
         if self.count == 0 { 0 } else { self.min }
     }
 
-    /// The greatest; 0 if there was none.
+    /// The maximum; 0 if the summary is empty.
     #[must_use]
     pub fn max(&self) -> u64 {
         self.max
     }
 
-    /// The average, rounded half up to four decimals; 0 if there was none.
+    /// The average, rounded half up to four decimals; 0 if the summary is empty.
     #[must_use]
     pub fn average(&self) -> f64 {
         let count = u128::from(self.count.max(1));
@@ -76,7 +76,7 @@ impl Summary {
         ten_thousandths as f64 / 10_000.0
     }
 
-    /// The average, rounded down; 0 if there was none.
+    /// The average, rounded down; 0 if the summary is empty.
     #[must_use]
     pub fn whole_average(&self) -> u64 {
         self.sum / self.count.max(1)

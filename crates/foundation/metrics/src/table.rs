@@ -1,40 +1,41 @@
-//! The one table of counters and summaries: fields, merging, and the list for documentation.
+//! The table of all counters and summaries. It generates their fields, the merge code and the list
+//! for the documentation.
 //!
-//! A metric in an `absent` block belongs to machinery that only the Java server has. It has no
-//! field here, costs nothing, and is shown as zero.
+//! A metric in an `absent` block belongs to a component that only the Java server has. It has no
+//! field here, costs nothing, and is reported as zero.
 
 use crate::gauges::{Gauges, OTHER_GAUGES};
 use crate::{Distribution, Sets};
 
-/// What a metric's lines are.
+/// The type of a metric, which determines its output lines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// One number that only grows.
+    /// A single number that only increases.
     Counter,
     /// avg, min, max, cnt and sum.
     Summary,
-    /// The same, and p50, p95, p99 and p999.
+    /// A summary plus p50, p95, p99 and p999.
     Distribution,
-    /// One number, looked up when asked for.
+    /// A single number, sampled on request.
     Gauge,
 }
 
-/// One row of the table.
+/// The declaration of one metric.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Declared {
-    /// The name, without `zk_` and without `avg_` and the like.
+    /// The name, without `zk_` and without prefixes such as `avg_`.
     pub name: &'static str,
-    /// Whether it is a counter, a gauge or a summary, which decides its lines.
+    /// The type of the metric.
     pub kind: Kind,
-    /// The part of the server that it belongs to.
+    /// The server component that the metric belongs to.
     pub group: &'static str,
-    /// What it counts, with the unit.
+    /// The help text: what the metric measures, and its unit.
     pub help: &'static str,
-    /// Whether it is always zero here.
+    /// Whether the metric is always zero in this server.
     pub is_absent: bool,
 }
 
-/// Takes the values of another thread's field.
+/// Adds the values of another thread's field.
 trait Merge {
     fn merge(&mut self, other: &Self);
 }
@@ -63,7 +64,7 @@ macro_rules! metrics {
         pub struct $block { $($( #[doc = $help] pub $name: $value, )*)* }
 
         impl $block {
-            /// The rows of the table.
+            /// The declarations of these metrics.
             pub const DECLARED: &'static [Declared] = &[
                 $($( Declared {
                     name: stringify!($name),
@@ -81,17 +82,17 @@ macro_rules! metrics {
                 }, )*)*
             ];
 
-            /// Takes all values of `other`.
+            /// Adds all values of `other`.
             pub fn merge(&mut self, other: &$block) {
                 $($( Merge::merge(&mut self.$name, &other.$name); )*)*
             }
 
-            /// Every metric with its row, the absent ones with nothing in them.
+            /// Visits every metric with its declaration. Absent metrics have an empty value.
             pub(crate) fn each(&self, visit: &mut dyn FnMut(&'static Declared, &$value)) {
                 self.each_beside(self, &mut |row, value, _| visit(row, value));
             }
 
-            /// Every metric with its row and its value in `other`.
+            /// Visits every metric with its declaration, its value and its value in `other`.
             pub(crate) fn each_beside(
                 &self,
                 other: &$block,
@@ -109,13 +110,13 @@ macro_rules! metrics {
     };
 }
 
-/// What an absent metric shows, twice.
+/// The pair of empty values for an absent metric.
 fn nothing_for<'a, T>(_name: &str, nothing: &'a T) -> (&'a T, &'a T) {
     (nothing, nothing)
 }
 
 metrics! {
-    /// What only grows, until it is reset.
+    /// Counters, which only increase until they are reset.
     Counters of u64 as Counter
     connections {
         connection_request_count "Sessions that clients asked to open or to resume.",
@@ -296,21 +297,21 @@ metrics! {
     }
 }
 
-/// Everything that is counted: a block per thread, merged into one for those who ask.
+/// All recorded metrics. Each thread has its own block, and the blocks are merged on request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Metrics {
-    /// Numbers that only grow.
+    /// Values that only increase.
     pub counters: Counters,
     /// Averages and extremes.
     pub summaries: Summaries,
-    /// The same with percentiles.
+    /// Summaries with percentiles.
     pub distributions: Distributions,
     /// Metrics with keys.
     pub sets: Sets,
 }
 
 impl Metrics {
-    /// Takes all values of `other`.
+    /// Adds all values of `other`.
     pub fn merge(&mut self, other: &Metrics) {
         self.counters.merge(&other.counters);
         self.summaries.merge(&other.summaries);
@@ -319,7 +320,7 @@ impl Metrics {
     }
 }
 
-/// Every metric but the sets, for documentation.
+/// The declarations of all metrics except the keyed sets, for documentation.
 pub fn declared() -> impl Iterator<Item = &'static Declared> {
     Counters::DECLARED
         .iter()

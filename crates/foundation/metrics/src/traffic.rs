@@ -1,22 +1,23 @@
-//! What `srvr` and a third of `mntr`'s gauges are made of: packets, latency and reply sizes.
+//! Packet counts, latencies and reply sizes, as reported by `srvr` and by about a third of `mntr`'s
+//! gauges.
 
 use crate::Summary;
 
 /// Packets and latencies of a connection, a thread or a server, since the last reset.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Traffic {
-    /// Requests that came, four-letter words included.
+    /// Requests received, including four-letter words.
     pub packets_received: u64,
-    /// Replies and watch events that went out.
+    /// Replies and watch events sent.
     pub packets_sent: u64,
     /// Milliseconds from a request's arrival to its reply.
     pub latency: Summary,
-    /// Bytes of the replies' bodies.
+    /// Sizes of reply bodies in bytes.
     pub response_sizes: Sizes,
 }
 
 impl Traffic {
-    /// Takes all that `other` counted; its reply is the last one.
+    /// Adds the counts of `other`, whose last reply size becomes the last one.
     pub fn merge(&mut self, other: &Traffic) {
         self.packets_received += other.packets_received;
         self.packets_sent += other.packets_sent;
@@ -25,14 +26,14 @@ impl Traffic {
     }
 }
 
-/// The last, the least and the greatest of some sizes in bytes; -1 before the first.
+/// The last, minimum and maximum of a series of sizes in bytes; -1 until a size is recorded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Sizes {
-    /// The last one.
+    /// The most recent size.
     pub last: i64,
-    /// The least.
+    /// The smallest size.
     pub min: i64,
-    /// The greatest.
+    /// The largest size.
     pub max: i64,
 }
 
@@ -43,14 +44,14 @@ impl Default for Sizes {
 }
 
 impl Sizes {
-    /// Takes one size.
+    /// Records one size.
     #[inline]
     pub fn record(&mut self, size: usize) {
         let size = i64::try_from(size).unwrap_or(i64::MAX);
         self.merge(&Sizes { last: size, min: size, max: size });
     }
 
-    /// Takes the sizes of `other`, whose last is the last.
+    /// Adds the sizes of `other`, whose last size becomes the last one.
     pub fn merge(&mut self, other: &Sizes) {
         if other.last < 0 {
             return;

@@ -4,16 +4,16 @@ use std::fmt;
 
 use crate::{Distribution, Gauges, Metrics, Summary, Traffic, java_double};
 
-/// The lines before the numbers: version, state and the like.
+/// The descriptive lines that precede the metrics, such as version and state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Identity<'a> {
     /// The full version, as `srvr` shows it.
     pub version: &'a str,
     /// `standalone`, `leader`, `follower`, `observer` or `read-only`.
     pub server_state: &'a str,
-    /// What a member of an ensemble is at, as `following - broadcast`.
+    /// The state and phase of an ensemble member, such as `following - broadcast`.
     pub peer_state: Option<&'a str>,
-    /// The server id that an observer follows.
+    /// The id of the server that an observer follows.
     pub observer_master_id: Option<i64>,
     /// The identity of the ensemble, in hexadecimal.
     pub ensemble_identity: Option<&'a str>,
@@ -24,22 +24,22 @@ pub struct Identity<'a> {
 /// Everything that a metrics page shows.
 #[derive(Clone, Copy, Debug)]
 pub struct View<'a> {
-    /// The lines before the numbers.
+    /// The descriptive lines that precede the metrics.
     pub identity: Identity<'a>,
-    /// Values of the present moment, which are looked up when they are asked for.
+    /// Current values, sampled on request.
     pub gauges: &'a Gauges,
-    /// Packets and latencies of all connections together.
+    /// Packets and latencies, merged over all connections.
     pub traffic: &'a Traffic,
-    /// Everything that was counted, of all threads together.
+    /// The recorded metrics, merged over all threads.
     pub metrics: &'a Metrics,
 }
 
-/// One value.
+/// The value of one metric.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Value<'a> {
-    /// Words.
+    /// A string.
     Text(&'a str),
-    /// A whole number.
+    /// An integer.
     Integer(i64),
     /// A number that is always shown with decimals.
     Decimal(f64),
@@ -74,8 +74,8 @@ impl fmt::Display for Value<'_> {
 }
 
 impl View<'_> {
-    /// Visits every metric, by its name without `zk_`: who it is, gauges, counters, summaries,
-    /// and at last the sets.
+    /// Visits every metric by its name without `zk_`, in this order: identity, gauges, counters,
+    /// summaries, keyed sets.
     pub fn each(&self, visit: &mut dyn FnMut(&str, Value<'_>)) {
         self.identity.each(visit);
         self.gauges.each(visit);
@@ -110,7 +110,7 @@ impl Identity<'_> {
     }
 }
 
-/// The lines of `mntr`.
+/// Renders the output of `mntr`.
 #[must_use]
 pub fn mntr(view: &View<'_>) -> String {
     let mut text = String::with_capacity(LINES_SIZE);

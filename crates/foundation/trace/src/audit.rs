@@ -1,8 +1,8 @@
-//! Records of the audit log: who changed what, and whether that succeeded.
+//! Records of the audit log: who changed what, and whether the change succeeded.
 //!
-//! The line of a record has ZooKeeper's form: fields `name=value` with tabs between them.
-//! Guarantee: no text of a user can look like another field or another line, nor like another user
-//! in the list, for tabs, breaks and other control characters are escaped, and so is the backslash.
+//! A record is one line in ZooKeeper's format: tab-separated `name=value` fields. User-supplied
+//! text cannot forge another field, line or entry in the user list, because tabs, line breaks,
+//! other control characters and the backslash are escaped.
 //! Source: ZooKeeper's package `audit`.
 
 use base::SessionId;
@@ -11,28 +11,28 @@ use std::fmt::{self, Write};
 /// One line of the audit log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Audit {
-    /// Who did it.
+    /// The client or server that performed the operation.
     pub actor: Actor,
-    /// What was done, or tried.
+    /// The operation that was performed or attempted.
     pub operation: Operation,
-    /// The path of the node.
+    /// The path of the znode.
     pub znode: Option<String>,
-    /// The kind of a new node, as `persistent` or `ephemeral_sequential`.
+    /// The type of a new znode, such as `persistent` or `ephemeral_sequential`.
     pub znode_type: Option<&'static str>,
-    /// The new access list, without hashes of passwords.
+    /// The new ACL, without password hashes.
     pub acl: Option<String>,
-    /// Whether it was done.
+    /// The result of the operation.
     pub outcome: Outcome,
 }
 
-/// Who did what a record tells.
+/// The originator of an audited operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Actor {
     /// A client of this server.
     Client {
         /// The client's session.
         session: SessionId,
-        /// The names that it has proved, and its address.
+        /// The client's authenticated identities, and its address.
         users: Vec<String>,
         /// The address of the client.
         ip: String,
@@ -44,31 +44,31 @@ pub enum Actor {
     },
 }
 
-/// What is audited.
+/// An audited operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Operation {
-    /// The server has begun to serve, or has failed to.
+    /// The server started serving, or failed to start.
     ServerStart,
-    /// The server was told to stop.
+    /// The server was asked to stop.
     ServerStop,
-    /// A new node.
+    /// Creation of a znode.
     Create,
-    /// A deletion by a client.
+    /// Deletion of a znode by a client.
     Delete,
-    /// New data.
+    /// A change of a znode's data.
     SetData,
-    /// A new access list.
+    /// A change of a znode's ACL.
     SetAcl,
-    /// A multi that failed. The parts of one that succeeded have a record each.
+    /// A failed multi. A successful multi has one record per operation instead.
     Multi,
-    /// A change of the members.
+    /// A reconfiguration of the ensemble.
     Reconfig,
-    /// An ephemeral node is gone because its session has ended.
+    /// Deletion of an ephemeral znode because its session ended.
     EphemeralDeletion,
 }
 
 impl Operation {
-    /// ZooKeeper's name for it.
+    /// ZooKeeper's name for the operation.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -85,14 +85,14 @@ impl Operation {
     }
 }
 
-/// How an operation ended.
+/// The result of an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// It was done.
+    /// The operation succeeded.
     Success,
-    /// It was refused.
+    /// The operation failed or was rejected.
     Failure,
-    /// It has begun; the log ends before its end.
+    /// The operation has started, and the log ends before it completes.
     Invoked,
 }
 
@@ -107,14 +107,15 @@ impl Outcome {
 }
 
 impl Audit {
-    /// What the server does of its own accord, and to no node.
+    /// A record of an operation by the server itself that involves no znode.
     #[must_use]
     pub fn of_server(operation: Operation, outcome: Outcome) -> Audit {
         let actor = Actor::Server { session: None };
         Audit { actor, operation, znode: None, znode_type: None, acl: None, outcome }
     }
 
-    /// The line of the record, without a line break. `server` is the name of the server's user.
+    /// Formats the record as a line without a terminator. `server` is the name of the server's
+    /// user.
     #[must_use]
     pub fn line(&self, server: &str) -> String {
         let mut line = String::new();
@@ -157,7 +158,7 @@ impl Audit {
     }
 }
 
-/// Appends a value. What could end it is escaped, as are the characters in `more`.
+/// Appends a value, escaping the characters that could terminate it and those in `more`.
 fn escape(value: &str, more: &str, to: &mut String) -> fmt::Result {
     for c in value.chars() {
         match c {

@@ -1,19 +1,18 @@
-//! What happens between the members of an ensemble: a few lines that tell an operator what an
-//! election did, and why.
+//! Ensemble events: the few log lines that show an operator how an election went, and why.
 
 use crate::{Level, Notice};
 use base::{NodeId, Zxid};
 use std::fmt;
 
-/// How a leader gives its history to a learner.
+/// How a leader synchronizes a learner.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum SyncMethod {
-    /// The learner gets the transactions that it lacks.
+    /// The leader sends the transactions that the learner is missing.
     Diff,
-    /// The learner drops the end of its log, which the leader does not have, and then gets the
-    /// transactions that it lacks.
+    /// The learner truncates the tail of its log that the leader does not have, and then receives
+    /// the missing transactions.
     Trunc,
-    /// The learner gets the leader's whole state.
+    /// The leader sends a full snapshot.
     Snap,
 }
 
@@ -29,98 +28,99 @@ impl SyncMethod {
     }
 }
 
-/// Something that happened between the members of an ensemble.
+/// An event between the members of an ensemble.
 ///
-/// Every engine reports in these terms, which are ZAB's. With Raft a round and an epoch are a term,
-/// and a learner is any member that follows the leader.
+/// Every engine reports in ZAB's terms. With Raft, both round and epoch mean the term, and a
+/// learner is any member that follows the leader.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Ensemble {
-    /// This member has no leader, and begins to look for one.
+    /// This member has no leader and starts an election.
     ElectionStarted {
-        /// The number of the election: votes count only within one round.
+        /// The election round. Votes count only within one round.
         round: i64,
-        /// The end of this member's history.
+        /// The last zxid of this member's history.
         zxid: Zxid,
         /// The epoch of this member's history.
         epoch: i64,
     },
-    /// This member has heard of a better candidate, and votes for that one from now on.
+    /// This member has learned of a better candidate and now votes for it.
     VoteChanged {
-        /// The number of the election.
+        /// The election round.
         round: i64,
         /// The new candidate.
         leader: NodeId,
-        /// The end of the candidate's history.
+        /// The last zxid of the candidate's history.
         zxid: Zxid,
         /// The epoch of the candidate's history.
         epoch: i64,
     },
-    /// The election has lasted for long without a result. The lists show an operator which servers
-    /// to look at.
+    /// The election has run for a long time without a result. The lists show an operator which
+    /// servers to check.
     ElectionStalled {
-        /// The number of the election.
+        /// The election round.
         round: i64,
-        /// How long this member has been looking, in ms.
+        /// How long this member has been looking for a leader, in ms.
         since_ms: u64,
-        /// Voters whose votes have come, this member included.
+        /// Voters whose votes were received, including this member.
         voted: Vec<NodeId>,
-        /// Voters that are silent, or may not vote yet.
+        /// Voters that have not responded, or may not vote yet.
         missing: Vec<NodeId>,
     },
     /// A quorum has agreed on a leader.
     ElectionDecided {
-        /// The number of the election.
+        /// The election round.
         round: i64,
         /// The member that won.
         leader: NodeId,
-        /// The end of the winner's history.
+        /// The last zxid of the winner's history.
         zxid: Zxid,
         /// The epoch of the winner's history.
         epoch: i64,
-        /// The members that voted for the winner, as far as this one knows.
+        /// The members that voted for the winner, as far as this member knows.
         supporters: Vec<NodeId>,
         /// Voters that this member could not reach. If there are many, the next failure may leave
         /// no quorum.
         unreachable: Vec<NodeId>,
-        /// How long this member has been looking, in ms.
+        /// How long this member was looking for a leader, in ms.
         took_ms: u64,
     },
-    /// This member was elected and has a quorum of connections: it proposes an epoch that no leader
-    /// has had before.
+    /// This member was elected and is connected to a quorum. It proposes an epoch that no leader
+    /// has used before.
     EpochProposed {
         /// The new epoch.
         epoch: i64,
     },
-    /// A quorum has promised this leader to take part in no older epoch, so no earlier leader can
-    /// decide anything any more.
+    /// A quorum has promised this leader to reject older epochs, so no earlier leader can commit
+    /// any more.
     EpochAgreed {
         /// The new epoch.
         epoch: i64,
         /// The voters that have promised, the leader included.
         promised: Vec<NodeId>,
     },
-    /// This member has promised its leader to take part in no older epoch.
+    /// This member has promised its leader to reject older epochs.
     EpochPromised {
         /// The leader that proposed the epoch.
         leader: NodeId,
         /// The new epoch.
         epoch: i64,
     },
-    /// This leader sends a learner what it lacks.
+    /// This leader sends a learner the history that it is missing.
     LearnerSynced {
-        /// The member that gets it.
+        /// The member being synchronized.
         learner: NodeId,
-        /// How it gets it. Many whole states (`SNAP`) are a load: the leader then keeps too little
-        /// of its log for members that restart.
+        /// The synchronization method. Snapshots (`SNAP`) are expensive; if they are frequent, the
+        /// leader retains too little of its log for restarting members.
         method: SyncMethod,
-        /// The end of the learner's history before.
+        /// The learner's last zxid before synchronization.
         from: Zxid,
-        /// The end of what it is sent now; what is new follows by itself.
+        /// The last zxid sent in this synchronization. Later transactions follow by normal
+        /// broadcast.
         upto: Zxid,
     },
-    /// A quorum has this leader's history, and its service begins to take writes.
+    /// A quorum has this leader's history, and the service starts to accept writes.
     Established {
-        /// The epoch in which it leads.
+        /// The leader's epoch.
         epoch: i64,
         /// The members of that quorum.
         supporters: Vec<NodeId>,
@@ -130,66 +130,66 @@ pub enum Ensemble {
         /// The member that has joined.
         learner: NodeId,
     },
-    /// The connection of a learner is gone, or this leader has closed it.
+    /// The connection to a learner was lost, or this leader closed it.
     LearnerLost {
-        /// The member at its other end.
+        /// The disconnected member.
         learner: NodeId,
-        /// The cause, for people.
+        /// A human-readable cause.
         reason: String,
     },
-    /// A voter that elected this member looks for another leader, while this one is still waiting
-    /// for its quorum.
+    /// A voter that elected this member is looking for another leader, while this member is still
+    /// waiting for its quorum.
     VoterChangedMind {
         /// The voter.
         voter: NodeId,
     },
     /// This member stops leading.
     SteppedDown {
-        /// The epoch in which it has led; 0 if it had none yet.
+        /// The epoch in which it led; 0 if it had no epoch yet.
         epoch: i64,
-        /// The cause, for people.
+        /// A human-readable cause.
         reason: String,
     },
     /// This member has its leader's history, and serves clients.
     Joined {
-        /// The member that it got the history from.
+        /// The leader that this member synchronized with.
         leader: NodeId,
         /// The leader's epoch.
         epoch: i64,
-        /// How it got the history.
+        /// The synchronization method.
         method: SyncMethod,
     },
     /// This member stops following, or could not join.
     LeaderLost {
-        /// The leader that it has followed.
+        /// The former leader.
         leader: NodeId,
-        /// The cause, for people.
+        /// A human-readable cause.
         reason: String,
     },
-    /// This member has closed the connection of another one, because it sent what cannot be right,
-    /// or nothing in time. A wrong address, id or cluster shows here.
+    /// This member closed a peer's connection because the peer sent invalid data or timed out. A
+    /// wrong address, id or cluster shows up as this event.
     LinkRefused {
         /// The number of the connection.
         link: u64,
-        /// The member at the other end, if it has said who it is.
+        /// The peer, if it has identified itself.
         peer: Option<NodeId>,
-        /// The cause, for people.
+        /// A human-readable cause.
         reason: String,
     },
-    /// A port for other members could not be opened. It is tried again until it can be.
+    /// A port for peer connections could not be bound. The member retries until it succeeds.
     ListenFailed {
-        /// What the port is for, such as `election` or `quorum`.
+        /// The purpose of the port, such as `election` or `quorum`.
         port: &'static str,
-        /// The cause, for people.
+        /// A human-readable cause.
         reason: String,
     },
-    /// Another configuration of the ensemble counts from now on.
+    /// A new ensemble configuration has taken effect.
     ConfigurationChanged {
-        /// Its version, by which operators recognise it on each member.
+        /// The configuration version, by which operators can identify it on each member.
         version: i64,
     },
-    /// The configuration file names another address of a member than the journal does. The file
-    /// counts.
+    /// The configuration file and the journal have different addresses for a member. The file takes
+    /// precedence.
     MemberMoved {
         /// The member with two addresses.
         peer: NodeId,
@@ -198,8 +198,8 @@ pub enum Ensemble {
         /// The address in the file, which is used.
         file: String,
     },
-    /// The configuration file names another address of a member than the journal does. The journal
-    /// counts, because the members were changed after the file was written.
+    /// The configuration file and the journal have different addresses for a member. The journal
+    /// takes precedence, because the ensemble was reconfigured after the file was written.
     MemberNotMoved {
         /// The member with two addresses.
         peer: NodeId,
@@ -207,10 +207,11 @@ pub enum Ensemble {
         journal: String,
         /// The address in the file, which is not used.
         file: String,
-        /// The version of the change that is newer than the file.
+        /// The version of the reconfiguration that is newer than the file.
         version: i64,
     },
-    /// The standing of this member has changed, or its file differs from the others'.
+    /// The status of this member has changed, or its configuration file differs from those of other
+    /// members.
     Notice(Notice),
 }
 
@@ -277,7 +278,7 @@ impl Ensemble {
     }
 }
 
-/// Members, as `1, 2, 3`.
+/// Formats member ids as `1,2,3`.
 struct Nodes<'a>(&'a [NodeId]);
 
 impl fmt::Display for Nodes<'_> {
@@ -291,7 +292,7 @@ impl fmt::Display for Nodes<'_> {
 }
 
 impl Ensemble {
-    /// Writes the fields of the event behind its message, as `name=value`.
+    /// Writes the fields that follow the event's message, as `name=value`.
     pub(crate) fn fields(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Ensemble::ElectionStarted { round, zxid, epoch } => {

@@ -1,8 +1,11 @@
-//! What can happen in a member, as typed events.
+//! Typed events for everything that can happen in a member.
 //!
-//! Cores emit these and nothing else; a log line, a transcript line and a picture are views of
-//! one event. Messages are constant, what varies is in the fields, and no event carries payloads
-//! or credentials.
+//! Cores report only through these events. A log line, a transcript line and a diagram are views of
+//! the same event. Messages are constant, and variable data is in the fields.
+//!
+//! # Invariants
+//!
+//! - No event carries znode data or credentials.
 
 mod audit;
 mod ensemble;
@@ -15,14 +18,14 @@ pub use notice::Notice;
 use base::{SessionId, Zxid};
 use std::fmt;
 
-/// The urgency of an event, and so the people whom it is for.
+/// The severity of an event, which determines its audience.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Level {
-    /// A person must act.
+    /// An operator must act.
     Error,
-    /// It is unusual, and everything is still correct.
+    /// Something unusual happened, but correctness is not affected.
     Warn,
-    /// A role, the membership or the life of the server has changed.
+    /// A role, the membership or the server's lifecycle state has changed.
     Info,
     /// A decision that explains what the server does.
     Debug,
@@ -35,107 +38,106 @@ pub enum Event {
     SessionOpened {
         /// The id of the session.
         session: SessionId,
-        /// The time-out that was agreed with the client, in ms.
+        /// The negotiated session timeout, in ms.
         timeout_ms: i32,
     },
-    /// A client has connected again and goes on with its session.
+    /// A client has reconnected and resumed its session.
     SessionRenewed {
         /// The id of the session.
         session: SessionId,
     },
-    /// A client has asked for a session that is over, or named a wrong password for it.
+    /// A client tried to resume a session that has ended, or sent the wrong password.
     SessionRefused {
-        /// The id that the client named.
+        /// The session id that the client sent.
         session: SessionId,
     },
-    /// Nothing was heard of a client for the time-out of its session, so the session ends.
+    /// A session expired because its client sent nothing within the session timeout.
     SessionExpired {
         /// The id of the session.
         session: SessionId,
-        /// The time-out of the session, in ms.
+        /// The session timeout, in ms.
         timeout_ms: u64,
     },
-    /// A session has ended, and its ephemeral nodes are deleted.
+    /// A session has ended, and its ephemeral znodes are deleted.
     SessionClosed {
         /// The id of the session.
         session: SessionId,
     },
-    /// A session that only this member knew becomes known to all, because its client creates an
-    /// ephemeral node.
+    /// A local session is upgraded to a global one, because its client creates an ephemeral znode.
     SessionUpgraded {
         /// The id of the session.
         session: SessionId,
     },
-    /// The client of a session has connected to another member, which asks whether the session
-    /// lives.
+    /// A client has connected to another member, which asks this member to revalidate the session.
     SessionAsked {
         /// The id of the session.
         session: SessionId,
     },
-    /// No other members were found for long. Clients that accept a read-only server are served
-    /// reads from now on.
+    /// No quorum was found for a long time. The member now serves reads to clients that accept a
+    /// read-only server.
     ReadOnlyBegan,
-    /// Other members are found, or soon will be. Clients of the read-only server must look for a
-    /// server again.
+    /// Read-only mode ends because other members have been found, or soon will be. Its clients must
+    /// reconnect.
     ReadOnlyEnded,
     /// This member begins to write a snapshot.
     SnapshotStarted {
-        /// The last transaction that it certainly holds; later ones may be in it as well.
+        /// The last transaction that the snapshot is guaranteed to contain. It may also contain
+        /// later ones.
         zxid: Zxid,
     },
     /// A snapshot is complete and durable.
     SnapshotTaken {
-        /// The last transaction that it certainly holds.
+        /// The last transaction that the snapshot is guaranteed to contain.
         zxid: Zxid,
     },
     /// A snapshot could not be written. Nothing is lost: the log still holds everything.
     SnapshotFailed {
-        /// The last transaction that it was to hold.
+        /// The last transaction that the snapshot would have contained.
         zxid: Zxid,
-        /// The cause, for people.
+        /// A human-readable cause.
         reason: String,
     },
     /// A snapshot was due while another one was being written, or too soon after it.
     SnapshotSkipped,
-    /// The journal could not be written: this member refuses writes from now on.
+    /// The journal could not be written. This member rejects writes from now on.
     DiskFailed {
-        /// The cause, for people.
+        /// A human-readable cause.
         reason: String,
     },
-    /// This member's tree differs from that of the member that proposed the transaction: their
-    /// digests are not equal.
+    /// The digest of this member's tree differs from that of the member that proposed the
+    /// transaction.
     DigestMismatch {
-        /// The transaction after which they were compared.
+        /// The transaction after which the digests were compared.
         zxid: Zxid,
     },
-    /// A node is about to be deleted, because it is an empty container or its time to live is over.
+    /// A znode is about to be deleted, because it is an empty container or its TTL has expired.
     NodeReaped {
-        /// The path of the node.
+        /// The path of the znode.
         path: String,
     },
-    /// The leader's service has sent a message that cannot be read. It is ignored.
+    /// The leader's service sent a message that cannot be decoded. It is ignored.
     MessageRefused {
-        /// The fault in the message.
+        /// What is wrong with the message.
         reason: &'static str,
     },
-    /// A write has gone beyond a soft quota. It was made all the same.
+    /// A write exceeded a soft quota. It was still applied.
     QuotaExceeded {
-        /// The path of the node that has the quota.
+        /// The path of the znode that has the quota.
         path: String,
     },
-    /// A sequential node was refused: its parent has given out all numbers that there are.
+    /// A sequential create was rejected because the parent has run out of sequence numbers.
     SequenceExhausted {
         /// The path of the parent.
         path: String,
     },
-    /// A record for the audit log, if there is one.
+    /// A record for the audit log, if that log is enabled.
     Audit(Box<Audit>),
     /// Something happened between the members of the ensemble.
     Ensemble(Ensemble),
 }
 
 impl Event {
-    /// How much it matters.
+    /// The severity of the event.
     #[must_use]
     pub fn level(&self) -> Level {
         match self {

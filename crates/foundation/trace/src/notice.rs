@@ -1,4 +1,4 @@
-//! Events about a member's standing in its ensemble, and about differences between the members'
+//! Events about a member's status in its ensemble, and about differences between the members'
 //! configuration files.
 
 use crate::Level;
@@ -9,41 +9,43 @@ use std::fmt;
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Notice {
-    /// The member has founded or joined an ensemble, or its ensemble's upgrade has ended.
+    /// The member has bootstrapped or joined an ensemble, or the upgrade of its ensemble has
+    /// finished.
     Identified {
         /// The identity of the ensemble.
         identity: u64,
     },
-    /// The member may have forgotten what it acknowledged, and counts for no quorum for now.
+    /// The member may have lost data that it acknowledged, and temporarily does not count toward
+    /// any quorum.
     VoteSuspended {
-        /// How it has found that out.
+        /// How the member detected this.
         reason: &'static str,
     },
-    /// The member has recovered from the others, and votes again.
+    /// The member has caught up from the other members and votes again.
     VoteRestored,
-    /// The member's tree differs from the others', so it has stopped serving.
+    /// The member's tree differs from those of the other members, so it has stopped serving.
     Diverged {
         /// The position at which the digests differ.
         zxid: Zxid,
     },
-    /// Another member has a different value of a setting that should agree.
+    /// Another member has a different value for a setting that should be the same on all members.
     SettingDiffers {
         /// The other member.
         peer: NodeId,
         /// The name of the setting.
         name: String,
-        /// The value here.
+        /// This member's value.
         ours: String,
-        /// The value there.
+        /// The other member's value.
         theirs: String,
     },
-    /// The configuration file lists other members than those in force.
+    /// The members in the configuration file differ from the active membership.
     MembersDiffer {
-        /// The members in force.
+        /// The active membership.
         in_force: String,
         /// The members in the file.
         file: String,
-        /// What the change waits for.
+        /// What the membership change is waiting for.
         reason: String,
     },
 }

@@ -1,4 +1,4 @@
-//! Access lists: owned for what is kept, raw for what only passes through.
+//! ACLs: owned types for stored lists, and borrowed types for lists that only pass through.
 
 use jute::{Decode, Encode, Error, Reader, put_int, put_string};
 use std::borrow::Cow;
@@ -13,19 +13,19 @@ pub mod perms {
     pub const CREATE: i32 = 4;
     /// Delete children.
     pub const DELETE: i32 = 8;
-    /// Change the access list.
+    /// Change the ACL.
     pub const ADMIN: i32 = 16;
-    /// All of them.
+    /// All permissions.
     pub const ALL: i32 = 31;
 }
 
-/// The id that stands for `world:anyone` with all permissions in logs and snapshots.
+/// The ACL id that represents `world:anyone` with all permissions in logs and snapshots.
 pub const OPEN_ACL_ID: i64 = -1;
 
-/// An identity: of a connection, or of an access list's entry.
+/// An identity of a connection or in an ACL entry.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Id {
-    /// The scheme that proves the identity, such as `digest` or `ip`.
+    /// The authentication scheme, such as `digest` or `ip`.
     pub scheme: String,
     /// The identity within the scheme, such as an address.
     pub id: String,
@@ -45,23 +45,23 @@ impl Encode for Id {
     }
 }
 
-/// One entry of an access list.
+/// One entry of an ACL.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Acl {
-    /// Permission bits; any value is kept.
+    /// Permission bits; any value is preserved.
     pub perms: i32,
     /// The identity that has these permissions.
     pub id: Id,
 }
 
 impl Acl {
-    /// The list that allows everyone everything.
+    /// The ACL that grants all permissions to everyone.
     #[must_use]
     pub fn open() -> Vec<Acl> {
         vec![Acl { perms: perms::ALL, id: Id::new("world", "anyone") }]
     }
 
-    /// The list that allows everyone to read.
+    /// The ACL that grants read permission to everyone.
     #[must_use]
     pub fn read_only() -> Vec<Acl> {
         vec![Acl { perms: perms::READ, id: Id::new("world", "anyone") }]
@@ -75,7 +75,7 @@ impl Encode for Acl {
     }
 }
 
-/// An entry in place. Scheme and id may be null on the wire, which no list may keep.
+/// A borrowed ACL entry. Scheme and id may be null on the wire, but not in a stored ACL.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AclRef<'a> {
     /// Permission bits.
@@ -101,7 +101,7 @@ impl AclRef<'_> {
     }
 }
 
-/// A vector of entries in place: well-formed bytes, decoded as they are looked at.
+/// A borrowed vector of ACL entries: validated bytes that are decoded lazily.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Acls<'a> {
     count: usize,
@@ -109,11 +109,11 @@ pub struct Acls<'a> {
     bytes: &'a [u8],
 }
 
-/// perms, and two strings of at least a length each.
+/// The minimum size of an entry: the permissions and two string lengths.
 const ACL_SIZE_MIN: usize = 12;
 
 impl<'a> Acls<'a> {
-    /// The list that allows everyone everything, as clients encode it.
+    /// The ACL that grants all permissions to everyone, as clients encode it.
     pub const OPEN: Acls<'static> =
         Acls { count: 1, bytes: b"\0\0\0\x1f\0\0\0\x05world\0\0\0\x06anyone" };
 
@@ -132,13 +132,13 @@ impl<'a> Acls<'a> {
         Ok(Some(Acls { count, bytes: &start[..start.len() - reader.rest().len()] }))
     }
 
-    /// How many entries there are.
+    /// The number of entries.
     #[must_use]
     pub fn len(&self) -> usize {
         self.count
     }
 
-    /// Whether there are none.
+    /// Whether the ACL has no entries.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.count == 0

@@ -5,26 +5,26 @@ use jute::{Encode, Error, Reader, Writer};
 /// Size of a session's password in bytes.
 pub const PASSWORD_SIZE: usize = 16;
 
-/// The first frame of a client: it opens a session, or asks to go on with one.
+/// The first frame from a client, which opens a new session or resumes an existing one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConnectRequest<'a> {
-    /// Sent as 0; nobody checks it.
+    /// Sent as 0 and never checked.
     pub protocol_version: i32,
     /// The highest zxid that the client has seen.
     pub last_zxid_seen: i64,
-    /// The session time-out that the client asks for, in ms.
+    /// The requested session timeout, in ms.
     pub timeout_ms: i32,
     /// 0 for a new session.
     pub session_id: i64,
     /// The session's password; null counts as empty.
     pub password: &'a [u8],
-    /// Whether a read-only server will do; `None` from clients older than 3.4.
+    /// Whether the client accepts a read-only server; `None` from clients older than 3.4.
     pub read_only: Option<bool>,
 }
 
 impl ConnectRequest<'static> {
-    /// What a client opens a new session with: it has seen nothing, and wants a server that takes
-    /// writes. The time-out that it asks for is in ms.
+    /// The request for a new session, from a client that has seen no zxid and needs a writable
+    /// server. The requested timeout is in ms.
     #[must_use]
     pub const fn new_session(timeout_ms: i32) -> Self {
         ConnectRequest {
@@ -39,7 +39,7 @@ impl ConnectRequest<'static> {
 }
 
 impl<'a> ConnectRequest<'a> {
-    /// Reads the frame's payload. What follows the last field is ignored.
+    /// Reads the frame's payload. Trailing bytes are ignored.
     ///
     /// # Errors
     /// If the payload ends early or a length is not allowed.
@@ -69,21 +69,21 @@ impl Encode for ConnectRequest<'_> {
     }
 }
 
-/// The server's answer.
+/// The server's response to a [`ConnectRequest`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConnectResponse {
-    /// The negotiated session time-out in ms; 0 when the session is refused.
+    /// The negotiated session timeout in ms; 0 when the session is refused.
     pub timeout_ms: i32,
     /// The session; 0 when refused.
     pub session_id: i64,
     /// The session's password; zeros when refused.
     pub password: [u8; PASSWORD_SIZE],
-    /// Whether this server is read-only; left out for clients that did not say.
+    /// Whether this server is read-only; omitted if the client did not send the flag.
     pub read_only: Option<bool>,
 }
 
 impl ConnectResponse {
-    /// The answer to a session that is over, or whose password is wrong.
+    /// The response if the session has ended or the password is wrong.
     #[must_use]
     pub fn refused(read_only: Option<bool>) -> ConnectResponse {
         ConnectResponse { timeout_ms: 0, session_id: 0, password: [0; PASSWORD_SIZE], read_only }
@@ -92,7 +92,7 @@ impl ConnectResponse {
     /// Reads the frame's payload.
     ///
     /// # Errors
-    /// If the payload ends early or the password has another size.
+    /// If the payload ends early or the password has the wrong size.
     pub fn decode(r: &mut Reader<'_>) -> Result<Self, Error> {
         r.int()?;
         let timeout_ms = r.int()?;

@@ -1,15 +1,15 @@
-//! The kinds of node that a create request can ask for.
+//! The kinds of znode that a create request can specify.
 
-/// What the `flags` of a create request mean.
+/// The decoded `flags` of a create request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CreateMode {
-    /// Lives as long as its session.
+    /// The znode is deleted when its session ends.
     pub ephemeral: bool,
-    /// Gets a number appended to its name.
+    /// A sequence number is appended to the name.
     pub sequential: bool,
-    /// Goes when its last child has gone.
+    /// The znode is deleted after its last child is deleted.
     pub container: bool,
-    /// Goes when it had neither children nor writes for a time.
+    /// The znode is deleted once it has no children and has not been modified within its TTL.
     pub ttl: bool,
 }
 

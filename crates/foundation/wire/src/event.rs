@@ -1,18 +1,18 @@
-//! Watch events and the numbers of the watch operations.
+//! Watch events and the numeric constants of the watch operations.
 
 use crate::header::{ReplyHeader, xid};
 use jute::{Encode, put_int, put_string};
 
-/// The kind of a change, as watch events name it.
+/// The kind of change that a watch event reports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum EventType {
-    /// It was created.
+    /// The znode was created.
     NodeCreated = 1,
-    /// It was deleted.
+    /// The znode was deleted.
     NodeDeleted = 2,
-    /// Its data was set.
+    /// The znode's data was set.
     NodeDataChanged = 3,
-    /// A child came or went.
+    /// A child was created or deleted.
     NodeChildrenChanged = 4,
 }
 
@@ -27,18 +27,18 @@ pub fn encode_event(out: &mut Vec<u8>, zxid: i64, event: EventType, path: &str) 
     put_string(out, path);
 }
 
-/// The type of the watches that a check or a removal is for.
+/// The type of watch that a checkWatches or removeWatches request applies to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WatcherType {
     /// One-shot watches on children.
     Children = 1,
     /// One-shot watches on data and existence.
     Data = 2,
-    /// All of a path.
+    /// All watches on a path.
     Any = 3,
-    /// Persistent ones.
+    /// Persistent watches.
     Persistent = 4,
-    /// Persistent and recursive ones.
+    /// Persistent recursive watches.
     PersistentRecursive = 5,
 }
 
@@ -60,9 +60,9 @@ impl WatcherType {
 /// The modes of an addWatch request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AddWatchMode {
-    /// Stays, on the node alone.
+    /// A persistent watch on the znode only.
     Persistent = 0,
-    /// Stays, on the node and all below it.
+    /// A persistent watch on the znode and all its descendants.
     PersistentRecursive = 1,
 }
 

@@ -1,25 +1,25 @@
-//! The headers of requests and replies, and the xids with a meaning of their own.
+//! The headers of requests and replies, and the reserved xids.
 
 use jute::{Decode, Encode, Error, Reader, Writer, put_int, put_long};
 
-/// Xids that no counter gives.
+/// Reserved xids, which a client's counter never produces.
 pub mod xid {
     /// A watch event.
     pub const NOTIFICATION: i32 = -1;
-    /// A ping, both ways.
+    /// A ping or its reply.
     pub const PING: i32 = -2;
     /// An auth packet.
     pub const AUTH: i32 = -4;
-    /// Watches set again.
+    /// A request that re-registers watches after a reconnect.
     pub const SET_WATCHES: i32 = -8;
 }
 
-/// Opens every request frame after the handshake.
+/// The header of every request frame after the handshake.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RequestHeader {
-    /// The client's number of the request.
+    /// The client's sequence number for the request.
     pub xid: i32,
-    /// The operation's number.
+    /// The opcode.
     pub op: i32,
 }
 
@@ -40,14 +40,14 @@ impl Encode for RequestHeader {
 /// Size of a reply header in bytes.
 pub const REPLY_HEADER_SIZE: usize = 16;
 
-/// Opens every reply frame after the handshake.
+/// The header of every reply frame after the handshake.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReplyHeader {
     /// The request's xid, or one of [`xid`].
     pub xid: i32,
-    /// The server's position when it answered.
+    /// The server's last zxid at the time of the reply.
     pub zxid: i64,
-    /// An error's number, or 0.
+    /// The error code, or 0.
     pub err: i32,
 }
 

@@ -1,8 +1,13 @@
-//! Every ZooKeeper record that crosses a socket or stands in a log or snapshot.
+//! Types for every ZooKeeper record that is sent over a socket or stored in a log or snapshot.
 //!
-//! Records are read in place: strings and buffers borrow from the bytes that they came in. What
-//! is read here is well-formed, not yet legal: the order of the legality checks is the keeper's.
+//! Records are decoded in place: strings and buffers borrow from the input bytes.
 //! Source: ZooKeeper's `zookeeper.jute`, versions 3.4 to 3.10.
+//!
+//! # Invariants
+//!
+//! - A decoded record is always well-formed.
+//! - This crate never decides whether a request is legal. The `keeper` crate does, and defines the
+//!   order of those checks.
 
 mod acl;
 mod connect;

@@ -2,18 +2,18 @@
 
 use jute::{Decode, Encode, Error, Reader};
 
-/// Stands before each operation or result.
+/// The header that precedes each operation or result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MultiHeader {
-    /// The operation's number; -1 for an error result and for the end.
+    /// The opcode; -1 for an error result and for the end marker.
     pub op: i32,
-    /// Whether this is the end.
+    /// Whether this is the end marker.
     pub done: bool,
-    /// An error's number in results; -1 in requests.
+    /// The error code in results; -1 in requests.
     pub err: i32,
 }
 
-/// The end of a multi.
+/// The end marker of a multi.
 pub const MULTI_END: MultiHeader = MultiHeader { op: -1, done: true, err: -1 };
 
 impl<'a> Decode<'a> for MultiHeader {
@@ -32,11 +32,11 @@ impl Encode for MultiHeader {
     }
 }
 
-/// Walks over the operations of a request: gives each operation's number and leaves the reader
-/// at its record, which the caller must read before it asks for the next.
+/// Iterates over the operations of a request. It returns each opcode and leaves the reader at the
+/// operation's record, which the caller must read before requesting the next opcode.
 #[derive(Clone, Debug)]
 pub struct MultiIter<'a> {
-    /// Stands at the record of the operation that was given last.
+    /// Positioned at the record of the most recently returned operation.
     pub reader: Reader<'a>,
 }
 
@@ -47,7 +47,7 @@ impl<'a> MultiIter<'a> {
         MultiIter { reader }
     }
 
-    /// The number of the next operation; `None` at the end.
+    /// The next opcode; `None` at the end.
     ///
     /// # Errors
     /// If the bytes end before the end marker.

@@ -3,43 +3,43 @@
 use crate::CreateMode;
 use base::SessionId;
 
-/// The owner of container nodes.
+/// The owner value of container znodes.
 pub const CONTAINER_OWNER: i64 = i64::MIN;
-/// The longest time to live, in ms: 40 bits.
+/// The maximum TTL in ms (40 bits).
 pub const TTL_MAX_MS: i64 = 0xff_ffff_ffff;
 
 const EXTENDED_MASK: i64 = 0xff00_0000_0000_0000_u64 as i64;
 const FEATURE_MASK: i64 = 0x00ff_ff00_0000_0000;
-/// The form of 3.5.3: the top bit and up to 60 bits of time.
+/// The TTL encoding of 3.5.3: the top bit set, and up to 60 bits of TTL.
 const TTL_353_MASK: i64 = 0x0fff_ffff_ffff_ffff;
 
-/// The kind of a node, which is encoded in the field `ephemeralOwner`.
+/// The kind of a znode, which is encoded in the field `ephemeralOwner`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OwnerKind {
-    /// Stays until it is deleted.
+    /// Exists until it is explicitly deleted.
     Persistent,
-    /// Goes with a session.
+    /// Deleted when the session ends.
     Ephemeral(SessionId),
-    /// Goes when its last child has gone.
+    /// Deleted after its last child is deleted.
     Container,
-    /// Goes after that many ms without children and writes.
+    /// Deleted once it has no children and has not been modified for this many ms.
     Ttl(i64),
 }
 
-/// How owners are read; the same on every server of an ensemble.
+/// How owner values are interpreted. Must be the same on every server of an ensemble.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct OwnerRules {
-    /// `zookeeper.extendedTypesEnabled`: an owner with 0xff in the top byte is a time to live.
+    /// `zookeeper.extendedTypesEnabled`: an owner with 0xff in the top byte encodes a TTL.
     pub extended_types: bool,
-    /// `zookeeper.emulate353TTLNodes`: every other negative owner is one, too.
+    /// `zookeeper.emulate353TTLNodes`: all other negative owners also encode a TTL.
     pub emulate_353_ttl: bool,
 }
 
 impl OwnerRules {
-    /// What kind of node `owner` makes.
+    /// The kind of znode that `owner` encodes.
     ///
-    /// An owner with 0xff in the top byte and an unknown feature id counts as a session, where
-    /// ZooKeeper throws.
+    /// An owner with 0xff in the top byte and an unknown feature id is treated as a session,
+    /// whereas ZooKeeper throws an exception.
     #[must_use]
     pub fn kind(self, owner: i64) -> OwnerKind {
         if owner == 0 {
@@ -59,7 +59,7 @@ impl OwnerRules {
         OwnerKind::Ephemeral(SessionId(owner))
     }
 
-    /// What clients are shown: the session of an ephemeral node, 0 for all others.
+    /// The owner that clients see: the session of an ephemeral znode, and 0 for all other kinds.
     #[must_use]
     pub fn visible(self, owner: i64) -> i64 {
         match self.kind(owner) {
@@ -68,13 +68,13 @@ impl OwnerRules {
         }
     }
 
-    /// The stored owner of a node with that time to live in ms.
+    /// The stored owner of a znode with the given TTL in ms.
     #[must_use]
     pub const fn ttl_owner(ttl_ms: i64) -> i64 {
         EXTENDED_MASK | (ttl_ms & TTL_MAX_MS)
     }
 
-    /// The stored owner of a node that `session` creates in `mode`.
+    /// The stored owner of a znode that `session` creates in `mode`.
     #[must_use]
     pub const fn owner_of(mode: CreateMode, session: SessionId, ttl_ms: i64) -> i64 {
         if mode.ephemeral {

@@ -1,16 +1,16 @@
-//! The rules of node paths.
+//! Validation of znode paths.
 //!
-//! Source: ZooKeeper checks UTF-16 units; U+F000..U+F8FF lie in its private-use range, and
-//! every character above U+FFFF is a pair of surrogates there, so all of those are refused.
+//! Source: ZooKeeper checks UTF-16 code units. U+F000..U+F8FF lie in its private-use range, and
+//! every character above U+FFFF is a surrogate pair in UTF-16, so all of these are rejected.
 
 /// Why a path is not valid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PathError {
-    /// It is empty.
+    /// The path is empty.
     Empty,
-    /// It does not start with a slash.
+    /// The path does not start with a slash.
     NotAbsolute,
-    /// It ends with a slash.
+    /// The path ends with a slash.
     TrailingSlash,
     /// A segment is empty, `.` or `..`.
     BadSegment,
@@ -18,10 +18,10 @@ pub enum PathError {
     BadCharacter,
 }
 
-/// Checks the whole of a path.
+/// Validates a complete path.
 ///
 /// # Errors
-/// The first fault in the path.
+/// The first rule that the path violates.
 pub fn validate(path: &str) -> Result<(), PathError> {
     if is_plain(path.as_bytes()) {
         return Ok(());
@@ -41,8 +41,9 @@ pub fn validate(path: &str) -> Result<(), PathError> {
     if rest.chars().all(is_allowed) { Ok(()) } else { Err(PathError::BadCharacter) }
 }
 
-/// The common case: printable ASCII, and no slash before a slash, a dot or the end. Whatever else
-/// there is gets a closer look. Without a branch per byte, so that the compiler takes wide steps.
+/// Fast path for the common case: printable ASCII, and no slash followed by a slash, a dot or the
+/// end. All other paths get the full check. The loop has no branch per byte, so that the compiler
+/// can vectorize it.
 fn is_plain(path: &[u8]) -> bool {
     let Some((last, rest)) = path.split_last() else { return false };
     let outside = |byte: u8| u8::from(byte.wrapping_sub(0x20) >= 0x5f);
@@ -60,11 +61,12 @@ fn is_allowed(c: char) -> bool {
     !matches!(u32::from(c), 0..=0x1f | 0x7f..=0x9f | 0xd800..=0xf8ff | 0xfff0..)
 }
 
-/// Splits at the last slash: the parent's path (empty for the root) and the node's name.
+/// Splits a path at the last slash into the parent's path (empty for the root) and the znode's
+/// name.
 #[must_use]
 #[inline]
 pub fn parent_and_name(path: &str) -> Option<(&str, &str)> {
-    // Names are short: this is through before a search for a character has begun.
+    // Names are short, so a plain byte scan is faster than setting up a character search.
     let slash = path.bytes().rposition(|byte| byte == b'/')?;
     Some((&path[..slash], &path[slash + 1..]))
 }

@@ -4,30 +4,30 @@ use crate::acl::Acls;
 use jute::{Decode, Encode, Error, Reader, Writer, put_int, put_long, put_string};
 use std::borrow::Cow;
 
-/// A path that must be there: null is a malformed request.
+/// Reads a required path. Null makes the request malformed.
 #[inline]
 fn path<'a>(r: &mut Reader<'a>) -> Result<Cow<'a, str>, Error> {
     r.string()?.ok_or(Error::BadLength(-1))
 }
 
-/// A path whose absence is an empty one: the operations that look it up, or check its form, first.
+/// Reads a path and treats null as empty, for operations that first look up or validate the path.
 #[inline]
 fn path_or_empty<'a>(r: &mut Reader<'a>) -> Result<Cow<'a, str>, Error> {
     Ok(r.string()?.unwrap_or_default())
 }
 
-/// create, create2, createContainer, and createTTL with its time.
+/// create, create2, createContainer, and createTTL with its TTL.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CreateRequest<'a> {
-    /// The node's path, before a sequence number is appended.
+    /// The znode's path, before a sequence number is appended.
     pub path: Cow<'a, str>,
     /// The data; null stays null.
     pub data: Option<&'a [u8]>,
-    /// The access list.
+    /// The ACL.
     pub acl: Option<Acls<'a>>,
     /// The create mode's number.
     pub flags: i32,
-    /// The time to live in ms; -1 for the operations without one.
+    /// The TTL in ms; -1 for operations without one.
     pub ttl_ms: i64,
 }
 
@@ -35,7 +35,7 @@ impl<'a> CreateRequest<'a> {
     /// Reads create, create2 and createContainer.
     ///
     /// # Errors
-    /// If the bytes are no such record.
+    /// If the bytes are not a valid record.
     pub fn decode(r: &mut Reader<'a>) -> Result<Self, Error> {
         Ok(CreateRequest {
             path: path(r)?,
@@ -49,7 +49,7 @@ impl<'a> CreateRequest<'a> {
     /// Reads createTTL.
     ///
     /// # Errors
-    /// If the bytes are no such record.
+    /// If the bytes are not a valid record.
     pub fn decode_ttl(r: &mut Reader<'a>) -> Result<Self, Error> {
         let request = CreateRequest::decode(r)?;
         Ok(CreateRequest { ttl_ms: r.long()?, ..request })
@@ -76,9 +76,9 @@ impl<'a> CreateRequest<'a> {
 /// delete, and `check` inside a multi under another name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DeleteRequest<'a> {
-    /// The node.
+    /// The path of the znode.
     pub path: Cow<'a, str>,
-    /// The version that it must have; -1 for any.
+    /// The expected version; -1 for any.
     pub version: i32,
 }
 
@@ -101,11 +101,11 @@ impl Encode for DeleteRequest<'_> {
 /// setData.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SetDataRequest<'a> {
-    /// The node.
+    /// The path of the znode.
     pub path: Cow<'a, str>,
     /// The new data; null stays null.
     pub data: Option<&'a [u8]>,
-    /// The version that it must have; -1 for any.
+    /// The expected version; -1 for any.
     pub version: i32,
 }
 
@@ -125,11 +125,11 @@ impl Encode for SetDataRequest<'_> {
 /// setACL.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SetAclRequest<'a> {
-    /// The node.
+    /// The path of the znode.
     pub path: Cow<'a, str>,
-    /// The new access list.
+    /// The new ACL.
     pub acl: Option<Acls<'a>>,
-    /// The version that the access list must have; -1 for any.
+    /// The expected ACL version; -1 for any.
     pub version: i32,
 }
 
@@ -142,7 +142,7 @@ impl<'a> Decode<'a> for SetAclRequest<'a> {
 /// exists, getData, getChildren and getChildren2.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PathWatchRequest<'a> {
-    /// The node.
+    /// The path of the znode.
     pub path: Cow<'a, str>,
     /// Whether to set a one-shot watch.
     pub watch: bool,
@@ -183,7 +183,7 @@ pub struct ReconfigRequest<'a> {
     pub leaving: Option<Cow<'a, str>>,
     /// The whole new membership.
     pub members: Option<Cow<'a, str>>,
-    /// The version that the configuration must have; -1 for any.
+    /// The expected configuration version; -1 for any.
     pub config_id: i64,
 }
 
@@ -201,7 +201,7 @@ impl<'a> Decode<'a> for ReconfigRequest<'a> {
 /// checkWatches and removeWatches.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CheckWatchesRequest<'a> {
-    /// The node.
+    /// The path of the znode.
     pub path: Cow<'a, str>,
     /// The number of a [`crate::WatcherType`].
     pub watcher_type: i32,
@@ -216,7 +216,7 @@ impl<'a> Decode<'a> for CheckWatchesRequest<'a> {
 /// addWatch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AddWatchRequest<'a> {
-    /// The node.
+    /// The path of the znode.
     pub path: Cow<'a, str>,
     /// The number of a [`crate::AddWatchMode`].
     pub mode: i32,
@@ -245,7 +245,7 @@ impl<'a> Decode<'a> for AuthPacket<'a> {
     }
 }
 
-/// A vector of strings in place: well-formed bytes, decoded as they are looked at.
+/// A borrowed vector of strings: validated bytes that are decoded lazily.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Strings<'a> {
     count: usize,
@@ -257,7 +257,7 @@ impl<'a> Strings<'a> {
     /// A null vector, which some records distinguish from an empty one.
     pub const NULL: Strings<'static> = Strings { count: 0, bytes: &[], null: true };
 
-    /// Whether it is not there.
+    /// Whether the vector is null.
     #[must_use]
     pub fn is_null(&self) -> bool {
         self.null
@@ -276,13 +276,13 @@ impl<'a> Strings<'a> {
         Ok(Some(Strings { count, bytes: &start[..start.len() - r.rest().len()], null: false }))
     }
 
-    /// How many there are.
+    /// The number of strings.
     #[must_use]
     pub fn len(&self) -> usize {
         self.count
     }
 
-    /// Whether there are none.
+    /// Whether there are no strings.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.count == 0
@@ -305,7 +305,8 @@ impl Encode for Strings<'_> {
     }
 }
 
-/// setWatches and setWatches2. A vector that is null is malformed, but only once its turn has come.
+/// setWatches and setWatches2. A null vector is malformed, but is only rejected when processing
+/// reaches it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SetWatchesRequest<'a> {
     /// The highest zxid that the client has seen.
@@ -326,7 +327,7 @@ impl<'a> SetWatchesRequest<'a> {
     /// Reads setWatches.
     ///
     /// # Errors
-    /// If the bytes are no such record.
+    /// If the bytes are not a valid record.
     pub fn decode(r: &mut Reader<'a>) -> Result<Self, Error> {
         let vector = |r: &mut Reader<'a>| Ok(Strings::decode(r)?.unwrap_or(Strings::NULL));
         Ok(SetWatchesRequest {
@@ -341,7 +342,7 @@ impl<'a> SetWatchesRequest<'a> {
     /// Reads setWatches2.
     ///
     /// # Errors
-    /// If the bytes are no such record.
+    /// If the bytes are not a valid record.
     pub fn decode2(r: &mut Reader<'a>) -> Result<Self, Error> {
         let vector = |r: &mut Reader<'a>| Ok(Strings::decode(r)?.unwrap_or(Strings::NULL));
         let request = SetWatchesRequest::decode(r)?;

@@ -1,17 +1,17 @@
-//! The records of a snapshot file that are not the log's as well.
+//! The records of a snapshot file, other than those shared with the log.
 
 use crate::StatPersisted;
 use jute::{Decode, Encode, Error, Reader, Writer};
 use std::borrow::Cow;
 
-/// Opens logs and snapshots alike: magic, version, database id.
+/// The file header of both logs and snapshots: magic, version, database id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SnapshotHeader {
-    /// The number that tells a snapshot from a log.
+    /// The magic number that distinguishes a snapshot from a log.
     pub magic: i32,
     /// The format's version; 2.
     pub version: i32,
-    /// -1 in snapshots, 0 in logs; nobody checks it.
+    /// -1 in snapshots, 0 in logs; never checked.
     pub dbid: i64,
 }
 
@@ -41,14 +41,14 @@ impl<'a> Decode<'a> for SnapshotHeader {
     }
 }
 
-/// A node in a snapshot. The root's path is empty: "/" ends the list.
+/// A znode in a snapshot. The root's path is empty, because "/" marks the end of the list.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeRecord<'a> {
     /// The whole path.
     pub path: Cow<'a, str>,
     /// The data; null stays null.
     pub data: Option<&'a [u8]>,
-    /// An id of the snapshot's list of access lists, or -1 for the open one.
+    /// An id in the snapshot's ACL table, or -1 for the open ACL.
     pub acl_id: i64,
     /// The stored stat.
     pub stat: StatPersisted,

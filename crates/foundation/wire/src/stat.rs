@@ -1,8 +1,8 @@
-//! What is known of a node besides its data, in the client's form and in the stored form.
+//! A znode's metadata, in the client's form and in the stored form.
 
 use jute::{Decode, Encode, Error, Reader, Writer};
 
-/// A node's stat as clients see it.
+/// A znode's stat as clients see it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Stat {
     /// Zxid of the creation.
@@ -13,17 +13,17 @@ pub struct Stat {
     pub ctime: i64,
     /// Wall time of the last change of the data, in ms.
     pub mtime: i64,
-    /// How often the data changed.
+    /// The number of changes to the data.
     pub version: i32,
-    /// How often a child came or went.
+    /// The number of child creations and deletions.
     pub cversion: i32,
-    /// How often the access list changed.
+    /// The number of changes to the ACL.
     pub aversion: i32,
-    /// The session that an ephemeral node lives with; 0 for all others.
+    /// The session that owns an ephemeral znode; 0 for all other znodes.
     pub ephemeral_owner: i64,
     /// Size of the data in bytes.
     pub data_length: i32,
-    /// How many children there are.
+    /// The number of children.
     pub num_children: i32,
     /// Zxid of the last creation or deletion of a child.
     pub pzxid: i64,
@@ -37,7 +37,8 @@ impl Stat {
 impl Encode for Stat {
     #[inline]
     fn encode(&self, out: &mut Vec<u8>) {
-        // In one piece: most replies have a stat, and each append would look for room anew.
+        // Append all fields at once: most replies have a stat, and each append would check the
+        // capacity again.
         let mut bytes = [0; Stat::SIZE];
         bytes[..8].copy_from_slice(&self.czxid.to_be_bytes());
         bytes[8..16].copy_from_slice(&self.mzxid.to_be_bytes());
@@ -72,7 +73,7 @@ impl<'a> Decode<'a> for Stat {
     }
 }
 
-/// A node's stat as logs and snapshots keep it. 60 bytes.
+/// A znode's stat as stored in logs and snapshots (60 bytes).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct StatPersisted {
     /// Zxid of the creation.
@@ -83,13 +84,13 @@ pub struct StatPersisted {
     pub ctime: i64,
     /// Wall time of the last change of the data, in ms.
     pub mtime: i64,
-    /// How often the data changed.
+    /// The number of changes to the data.
     pub version: i32,
-    /// How many children were ever created: not what clients see.
+    /// The number of children ever created. This differs from the value that clients see.
     pub cversion: i32,
-    /// How often the access list changed.
+    /// The number of changes to the ACL.
     pub aversion: i32,
-    /// Whose node it is, or its kind (see [`crate::OwnerRules`]).
+    /// The owning session, or the kind of znode (see [`crate::OwnerRules`]).
     pub ephemeral_owner: i64,
     /// Zxid of the last creation or deletion of a child.
     pub pzxid: i64,

@@ -1,12 +1,12 @@
-//! Properties of every record: what is encoded reads back, a record that is cut anywhere is
-//! refused, and what follows a record is left alone.
+//! Property tests of every record: it round-trips, truncation at any point is rejected, and
+//! trailing bytes are left unread.
 
 use crate::*;
 use jute::{Decode, Encode, Reader, Writer, put_buffer, put_int};
 use proptest::collection::vec;
 use proptest::prelude::*;
 
-/// Reads `$bytes` whole, with bytes behind them, and cut at every place.
+/// Decodes `$bytes` with trailing bytes appended, and truncated at every position.
 macro_rules! reads_back {
     ($bytes:expr, $decode:path, $expected:expr) => {{
         let (bytes, expected) = (&$bytes[..], $expected);
@@ -48,7 +48,7 @@ fn acl() -> impl Strategy<Value = Acl> {
         .prop_map(|(perms, scheme, id)| Acl { perms, id: Id::new(scheme, id) })
 }
 
-/// An access list as it is encoded.
+/// An encoded ACL.
 fn list() -> impl Strategy<Value = Vec<u8>> {
     vec(acl(), 0..4).prop_map(|list| written(|w| w.vector(&list)))
 }
@@ -57,7 +57,7 @@ fn acls(bytes: &[u8]) -> Acls<'_> {
     Acls::decode(&mut Reader::new(bytes)).unwrap().unwrap()
 }
 
-/// A vector of paths as it is encoded.
+/// An encoded vector of paths.
 fn paths() -> impl Strategy<Value = Vec<u8>> {
     vec(path(), 0..4).prop_map(|paths| {
         let mut bytes = Vec::new();
@@ -141,7 +141,8 @@ proptest! {
             password: &password,
             read_only: None,
         };
-        // The last field may be left out: bytes behind the old form are taken for it.
+        // The last field is optional, so trailing bytes after the old form would be read as that
+        // field.
         let old = bytes_of(&request);
         prop_assert_eq!(ConnectRequest::decode(&mut Reader::new(&old)), Ok(request.clone()));
         for end in 0..old.len() {
@@ -280,7 +281,7 @@ proptest! {
     }
 }
 
-/// What a transaction is made of.
+/// The fields from which test transactions are built.
 #[derive(Clone, Debug)]
 struct Parts {
     path: String,
@@ -334,8 +335,8 @@ impl Parts {
     }
 }
 
-/// Whether the first `end` bytes of a body are one as well: a create of the old form, or a
-/// session's end of the old form, alone or with 12 bytes behind it that open as a digest does.
+/// Whether the first `end` bytes of a body are also a valid body: a create in the old form, or a
+/// closeSession in the old form, either alone or followed by 12 bytes that start like a digest.
 fn is_older_form(txn: &Txn<'_>, body: &[u8], end: usize) -> bool {
     if let Txn::CloseSession { .. } = txn {
         return end == 0 || (end == 12 && body[..4] == [0, 0, 0, 2]);

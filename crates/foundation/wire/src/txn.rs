@@ -1,32 +1,32 @@
-//! Transactions: what a log keeps, what a leader proposes, what every replica applies.
+//! Transactions: the records that a leader proposes, the log stores and every replica applies.
 //!
-//! A log record's payload is a header, a body by the header's type, and a digest where the
-//! proposer computes digests. Everything in a body is final: names are numbered, access lists are
-//! expanded, versions are computed.
+//! A log record's payload is a header, a body whose format depends on the header's type, and a
+//! digest if the proposer computes digests. Everything in a body is final: sequence numbers are
+//! assigned, ACLs are expanded and versions are computed.
 
 use crate::{Acls, ErrorCode, OpCode, Strings};
 use jute::{Decode, Encode, Error, Reader, Writer, put_buffer, put_int, put_long, put_string};
 use std::borrow::Cow;
 
-/// Opens every transaction.
+/// The header of every transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TxnHeader {
-    /// The session; 0 for the server's own.
+    /// The session id; 0 for the server's own transactions.
     pub client_id: i64,
-    /// The request's xid; 0 for the server's own.
+    /// The request's xid; 0 for the server's own transactions.
     pub cxid: i32,
     /// The position in the total order.
     pub zxid: i64,
-    /// The proposer's wall time in ms.
+    /// The proposer's wall-clock time in ms.
     pub time: i64,
-    /// The operation's number, or -1 for an error.
+    /// The opcode, or -1 for an error.
     pub op: i32,
 }
 
 impl TxnHeader {
     /// Size in bytes.
     pub const SIZE: usize = 32;
-    /// Where [`TxnHeader::op`] stands in it.
+    /// The byte offset of [`TxnHeader::op`].
     pub const OP_OFFSET: usize = 28;
 }
 
@@ -57,14 +57,14 @@ impl<'a> Decode<'a> for TxnHeader {
 /// The digest of the tree after a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TxnDigest {
-    /// How it is computed; 2.
+    /// The version of the digest algorithm; 2.
     pub version: i32,
-    /// The sum over all nodes.
+    /// The sum of the digests of all znodes.
     pub tree: u64,
 }
 
 impl TxnDigest {
-    /// The way of computing that this implementation knows.
+    /// The version of the digest algorithm that this implementation supports.
     pub const VERSION: i32 = 2;
 }
 
@@ -83,93 +83,92 @@ impl<'a> Decode<'a> for TxnDigest {
     }
 }
 
-/// Which create record it is: the type is taken from the request's operation.
+/// The type of a create record, which follows the request's opcode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CreateKind {
-    /// A plain or ephemeral node.
+    /// A persistent or ephemeral znode.
     Create,
-    /// The same, asked for by create2.
+    /// The same, requested with create2.
     Create2,
     /// A container.
     Container,
-    /// A node that expires after that many ms.
+    /// A znode with this TTL in ms.
     Ttl(i64),
 }
 
-/// A node comes into being.
+/// The creation of a znode.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CreateTxn<'a> {
-    /// The record that it is written as: creates of containers and of nodes with a time to live
-    /// have their own.
+    /// The record type. Containers and TTL znodes have their own record formats.
     pub kind: CreateKind,
-    /// The node's final path.
+    /// The znode's final path.
     pub path: Cow<'a, str>,
-    /// Its data.
+    /// The znode's data.
     pub data: Option<&'a [u8]>,
-    /// Its access list; null counts as empty.
+    /// The znode's ACL; null counts as empty.
     pub acl: Acls<'a>,
-    /// Whether it lives with the header's session.
+    /// Whether the znode is an ephemeral one owned by the header's session.
     pub ephemeral: bool,
-    /// The parent's persisted cversion after this; -1 for "one more than it has".
+    /// The parent's persisted cversion after this transaction; -1 means increment it by one.
     pub parent_cversion: i32,
 }
 
 /// The change that a transaction makes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Txn<'a> {
-    /// Creates a node.
+    /// Creates a znode.
     Create(CreateTxn<'a>),
-    /// Deletes a node.
+    /// Deletes a znode.
     Delete {
-        /// The node.
+        /// The path of the znode.
         path: Cow<'a, str>,
-        /// Whether the server does it of its own accord (type 20 in place of 2).
+        /// Whether the server initiated the deletion (type 20 instead of 2).
         by_reaper: bool,
     },
-    /// Replaces a node's data.
+    /// Replaces a znode's data.
     SetData {
-        /// The node.
+        /// The path of the znode.
         path: Cow<'a, str>,
         /// The new data.
         data: Option<&'a [u8]>,
         /// The new version.
         version: i32,
-        /// Whether it is a new ensemble configuration (type 16 in place of 5).
+        /// Whether the data is a new ensemble configuration (type 16 instead of 5).
         reconfig: bool,
     },
-    /// Replaces a node's access list.
+    /// Replaces a znode's ACL.
     SetAcl {
-        /// The node.
+        /// The path of the znode.
         path: Cow<'a, str>,
-        /// The new list.
+        /// The new ACL.
         acl: Acls<'a>,
-        /// The list's new version.
+        /// The new ACL version.
         version: i32,
     },
     /// Checks a version; only inside a multi.
     Check {
-        /// The node.
+        /// The path of the znode.
         path: Cow<'a, str>,
         /// The version.
         version: i32,
     },
     /// Opens the header's session.
     CreateSession {
-        /// The negotiated time-out in ms.
+        /// The negotiated session timeout in ms.
         timeout_ms: i32,
     },
     /// Ends the header's session.
     CloseSession {
-        /// Its ephemeral nodes, in the order in which they go; `None` in the old form.
+        /// The session's ephemeral znodes, in deletion order; `None` in the old form.
         paths: Option<Strings<'a>>,
     },
     /// A write that failed.
     Error(i32),
-    /// Several of them at once.
+    /// Several transactions, applied atomically.
     Multi(MultiTxn<'a>),
 }
 
-/// The sub-transactions of a multi, in place.
+/// The sub-transactions of a multi, borrowed from the input.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MultiTxn<'a> {
     count: usize,
@@ -190,31 +189,31 @@ impl<'a> MultiTxn<'a> {
         Ok(MultiTxn { count, bytes: &start[..start.len() - r.rest().len()], has_failed })
     }
 
-    /// How many there are.
+    /// The number of sub-transactions.
     #[must_use]
     pub fn len(&self) -> usize {
         self.count
     }
 
-    /// Whether there are none.
+    /// Whether there are no sub-transactions.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.count == 0
     }
 
-    /// The sub-transactions with their types' numbers.
+    /// The sub-transactions with their opcodes.
     pub fn iter(&self) -> impl Iterator<Item = (i32, Txn<'a>)> + use<'a> {
         self.parts().map(|(op, body)| {
             let mut r = Reader::new(body);
             let txn = match op {
-                SET_DATA => decode_set_data(&mut r, false), // what multis mostly hold
+                SET_DATA => decode_set_data(&mut r, false), // the common case
                 _ => Txn::decode_body(op, &mut r),
             };
             (op, txn.expect("checked when read"))
         })
     }
 
-    /// The types' numbers and the bodies, not taken apart.
+    /// The opcodes and undecoded bodies of the sub-transactions.
     pub fn parts(&self) -> impl Iterator<Item = (i32, &'a [u8])> + use<'a> {
         let mut r = Reader::new(self.bytes);
         (0..self.count).map(move |_| {
@@ -223,7 +222,7 @@ impl<'a> MultiTxn<'a> {
         })
     }
 
-    /// Whether any of them is an error: then none takes effect.
+    /// Whether any sub-transaction is an error, in which case none takes effect.
     #[must_use]
     pub fn has_failed(&self) -> bool {
         self.has_failed
@@ -234,7 +233,7 @@ impl<'a> Txn<'a> {
     /// Reads the body of a transaction of type `op`. A digest may follow it.
     ///
     /// # Errors
-    /// If the type is none that logs hold, or the bytes are no such record.
+    /// If `op` is not a transaction type, or the bytes are not a valid record.
     pub fn decode_body(op: i32, r: &mut Reader<'a>) -> Result<Txn<'a>, Error> {
         let Some(code) = OpCode::from_number(op) else { return Err(Error::BadValue(op)) };
         Ok(match code {
@@ -331,7 +330,7 @@ impl<'a> Txn<'a> {
         out[body_at - 4..body_at].copy_from_slice(&length.to_be_bytes());
     }
 
-    /// An error's transaction.
+    /// The transaction that records an error.
     #[must_use]
     pub fn error(code: ErrorCode) -> Txn<'static> {
         Txn::Error(code.number())
@@ -340,12 +339,12 @@ impl<'a> Txn<'a> {
 
 const SET_DATA: i32 = OpCode::SetData.number();
 
-/// Whether the body of a multi's part can be read.
+/// Checks that the body of a sub-transaction can be decoded.
 fn skim(op: i32, body: &[u8]) -> Result<(), Error> {
     let mut r = Reader::skimming(body);
     match OpCode::from_number(op) {
-        Some(OpCode::Multi) => Err(Error::BadValue(op)), // no multi holds another
-        // What multis mostly hold: a path, data, a version.
+        Some(OpCode::Multi) => Err(Error::BadValue(op)), // multis cannot be nested
+        // The common case in a multi: a path, data and a version.
         Some(OpCode::SetData) => {
             r.buffer()?.ok_or(Error::BadLength(-1))?;
             r.buffer()?;
@@ -374,7 +373,8 @@ fn decode_create<'a>(kind: CreateKind, r: &mut Reader<'a>) -> Result<CreateTxn<'
     match kind {
         CreateKind::Create | CreateKind::Create2 => {
             create.ephemeral = r.bool()?;
-            // The old record ends here. A digest (12 bytes) cannot follow it: it is newer.
+            // The old record format ends here. No digest (12 bytes) can follow it, because digests
+            // were introduced later.
             if !r.is_empty() {
                 create.parent_cversion = r.int()?;
             }
@@ -393,8 +393,9 @@ fn decode_set_data<'a>(r: &mut Reader<'a>, reconfig: bool) -> Result<Txn<'a>, Er
     Ok(Txn::SetData { path: path(r)?, data: r.buffer()?, version: r.int()?, reconfig })
 }
 
-/// The old form has no body; what is left may then be nothing, or a digest of 12 bytes, whose
-/// first four read as the count 2 and whose rest cannot hold two strings.
+/// Decodes the body of a closeSession. The old form has no body, so the remaining input is either
+/// empty or a 12-byte digest. The first four bytes of a digest read as the count 2, but the rest
+/// cannot hold two strings.
 fn decode_close_session<'a>(r: &mut Reader<'a>) -> Result<Option<Strings<'a>>, Error> {
     if r.is_empty() || (r.rest().len() == DIGEST_SIZE && r.rest()[..4] == [0, 0, 0, 2]) {
         let mut probe = r.clone();
@@ -427,9 +428,9 @@ impl Encode for CreateTxn<'_> {
 /// A whole log record's payload: header, body, digest.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TxnRecord<'a> {
-    /// Who, when and where in the order.
+    /// The session, time and zxid of the transaction.
     pub header: TxnHeader,
-    /// The change that it makes.
+    /// The change that the transaction makes.
     pub txn: Txn<'a>,
     /// The tree's digest afterwards.
     pub digest: Option<TxnDigest>,
@@ -439,7 +440,7 @@ impl<'a> TxnRecord<'a> {
     /// Reads a payload.
     ///
     /// # Errors
-    /// If the type is none that logs hold, or the bytes are no such record.
+    /// If the opcode is not a transaction type, or the bytes are not a valid record.
     pub fn decode(payload: &'a [u8]) -> Result<TxnRecord<'a>, Error> {
         let mut r = Reader::new(payload);
         let header = TxnHeader::decode(&mut r)?;

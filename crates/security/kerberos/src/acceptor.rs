@@ -1,5 +1,5 @@
-//! The server's side of a login: first the tokens of Kerberos, then one in which both sides agree to
-//! leave the connection as it is.
+//! The server side of GSSAPI authentication: first the Kerberos tokens, then a negotiation in which
+//! both sides agree to use no security layer.
 
 use crate::credentials::{keys, text};
 use crate::names::Names;
@@ -11,23 +11,23 @@ use sasl::{Accepted, Acceptor, Answer, Login, Place, Refused};
 use std::fmt;
 use std::sync::Arc;
 
-/// Lets in those who have a ticket for this server.
+/// Authenticates clients that present a Kerberos ticket for this server.
 #[derive(Clone)]
 pub struct Tickets {
     keys: Cred,
     guests: Arc<Guests>,
 }
 
-/// Who is let in, and as whom.
+/// Which principals are accepted, and which user names they get.
 #[derive(Debug)]
 pub enum Guests {
-    /// Everybody, as the user that the principal stands for.
+    /// Any principal is accepted, as the user that it maps to.
     Users(Names),
-    /// The members of the ensemble that runs on these hosts.
+    /// Only members of the ensemble that runs on these hosts are accepted.
     Members(Hosts),
 }
 
-/// The login of one client.
+/// The authentication exchange with one client.
 struct TicketLogin {
     guests: Arc<Guests>,
     context: ServerCtx,
@@ -36,20 +36,21 @@ struct TicketLogin {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
-    /// Kerberos wants more tokens.
+    /// Kerberos needs more tokens.
     Proving,
-    /// The client has a proof too, and answers with an empty token.
+    /// The server has sent its own proof, and expects an empty token from the client.
     Proved,
-    /// The client has been told what this server offers for the rest of the connection.
+    /// The server has sent its offer of security layers.
     Offered,
     Over,
 }
 
 impl Tickets {
-    /// Tickets are checked with the keys in `keytab`: those of `principal`, or all.
+    /// Creates an acceptor that verifies tickets with the keys in `keytab`: those of `principal`,
+    /// or all keys.
     ///
     /// # Errors
-    /// If there are none.
+    /// If the keytab has no such keys.
     pub fn new(guests: Guests, keytab: &Place, principal: Option<&str>) -> Result<Tickets, String> {
         Ok(Tickets { keys: keys(keytab, principal)?, guests: Arc::new(guests) })
     }
@@ -98,7 +99,7 @@ impl Login for TicketLogin {
 }
 
 impl TicketLogin {
-    /// Nothing of what follows on the connection is wrapped.
+    /// Offers no security layer, so later traffic on the connection is not wrapped.
     fn offer(&mut self) -> Result<Answer, Refused> {
         self.state = State::Offered;
         let offer = self.context.wrap(false, &NO_PROTECTION).map_err(refused)?;
@@ -121,8 +122,8 @@ impl TicketLogin {
 }
 
 impl Guests {
-    /// The user that a principal is here. A client can name another principal that it wants to be:
-    /// to clients that makes no difference, and members must name themselves.
+    /// Maps a principal to a user. The peer may request another authorization identity: for clients
+    /// that request is ignored, and members may only request their own principal.
     fn admit(&self, principal: &str, wanted: &[u8]) -> Result<String, Refused> {
         match self {
             Guests::Users(names) => Ok(names.user(principal)),
@@ -143,5 +144,5 @@ fn refused(error: Error) -> Refused {
     Refused::Other(text(&error))
 }
 
-/// The bit for "no protection", and 0 for the longest wrapped message.
+/// The bit for "no security layer", followed by a maximum wrapped message size of 0.
 pub(crate) const NO_PROTECTION: [u8; 4] = [1, 0, 0, 0];

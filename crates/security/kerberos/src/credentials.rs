@@ -1,7 +1,7 @@
-//! Credentials out of named files: the keys of a server, and the tickets of a client.
+//! Acquires credentials from named files: a server's keys and a client's tickets.
 //!
-//! The safe binding knows only the files that the whole process uses. One process may need several:
-//! a server has keys for its clients, others for its ensemble, and tickets of its own.
+//! The safe binding supports only the process-wide default files. One process may need several: a
+//! server has keys for its clients, other keys for its ensemble, and tickets of its own.
 
 use libgssapi::credential::Cred;
 use libgssapi::error::{Error, MajorFlags};
@@ -11,33 +11,34 @@ use sasl::Place;
 use std::ffi::{CStr, CString};
 use std::ptr;
 
-/// What the files are for.
+/// Whether the credentials are for accepting or initiating authentication.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Use {
     Accept,
     Initiate,
 }
 
-/// The keys of a server. All in the key tab count, or only those of the `principal`.
+/// Acquires a server's keys: all keys in the keytab, or only those of `principal`.
 ///
 /// # Errors
-/// If there are none.
+/// If the keytab has no such keys.
 pub(crate) fn keys(keytab: &Place, principal: Option<&str>) -> Result<Cred, String> {
     acquire(principal, Use::Accept, &[(c"keytab", keytab)]).map_err(|why| at(keytab, why))
 }
 
-/// The tickets of `principal`, or of whoever has them, out of a cache.
+/// Acquires tickets from a cache: those of `principal`, or of the cache's default principal.
 ///
 /// # Errors
-/// If there are none, or they have ended.
+/// If there are no tickets, or they have expired.
 pub(crate) fn cached(cache: &Place, principal: Option<&str>) -> Result<Cred, String> {
     acquire(principal, Use::Initiate, &[(c"ccache", cache)]).map_err(|why| at(cache, why))
 }
 
-/// Puts tickets for the key of `principal` into a cache, unless fresh ones are there.
+/// Obtains tickets with the key of `principal` and stores them in a cache, unless it already has
+/// fresh ones.
 ///
 /// # Errors
-/// If there is no such key, or the Kerberos server gives no ticket.
+/// If there is no such key, or the KDC does not issue a ticket.
 pub(crate) fn earn(keytab: &Place, principal: &str, cache: &Place) -> Result<(), String> {
     let files = [(c"client_keytab", keytab), (c"ccache", cache)];
     acquire(Some(principal), Use::Initiate, &files).map(drop)
@@ -75,8 +76,8 @@ fn acquire_from(
     };
     let name = principal.map(RawName::new).transpose()?;
     let (mut minor, mut cred) = (0, ptr::null_mut());
-    // SAFETY: all pointers are to values that live until the call returns; the library copies them.
-    // The credentials are the caller's, and `Cred` frees them.
+    // SAFETY: all pointers refer to values that live until the call returns, and the library copies
+    // them. The caller owns the returned credentials, and `Cred` frees them.
     unsafe {
         let major = sys::gss_acquire_cred_from(
             &raw mut minor,
@@ -93,11 +94,11 @@ fn acquire_from(
     }
 }
 
-/// A principal, as the library's C functions take it.
+/// A principal name in the form that the library's C functions accept.
 struct RawName(sys::gss_name_t);
 
 impl RawName {
-    #[allow(unsafe_code)] // the safe binding keeps its own to itself
+    #[allow(unsafe_code)] // the safe binding does not expose its raw name
     fn new(principal: &str) -> Result<RawName, Error> {
         let mut text = sys::gss_buffer_desc {
             length: principal.len(),
@@ -105,7 +106,7 @@ impl RawName {
         };
         let mut kind = description(&GSS_NT_KRB5_PRINCIPAL);
         let (mut minor, mut name) = (0, ptr::null_mut());
-        // SAFETY: the library reads the text and the kind during the call, and changes neither.
+        // SAFETY: the library reads `text` and `kind` only during the call, and modifies neither.
         let major = unsafe {
             sys::gss_import_name(&raw mut minor, &raw mut text, &raw mut kind, &raw mut name)
         };
@@ -116,7 +117,7 @@ impl RawName {
 impl Drop for RawName {
     #[allow(unsafe_code)] // see above
     fn drop(&mut self) {
-        // SAFETY: the name is this value's own, and nobody uses it later.
+        // SAFETY: this value owns the name, which is not used afterwards.
         unsafe { sys::gss_release_name(&mut 0, &raw mut self.0) };
     }
 }
@@ -131,8 +132,8 @@ fn done(major: u32, minor: u32) -> Result<(), Error> {
     if major.is_empty() { Ok(()) } else { Err(Error { major, minor }) }
 }
 
-/// What went wrong, without the general words that the library puts before it. It knows the text only
-/// on the thread on which the error came.
+/// The error message without the library's generic prefix. Must be called on the thread on which
+/// the error occurred, because the library stores the message per thread.
 pub(crate) fn text(error: &Error) -> String {
     let text = error.to_string();
     match text.split_once(" (") {
@@ -142,7 +143,7 @@ pub(crate) fn text(error: &Error) -> String {
     }
 }
 
-/// The same, with the file that it is about.
+/// Prefixes an error message with the file that it concerns.
 fn at(place: &Place, why: String) -> String {
     match place {
         Place::System => why,

@@ -1,8 +1,10 @@
-//! Tickets that this process gets for a key, and renews when half of their time is nearly over.
+//! Tickets that this process obtains with a keytab, and renews shortly before half of their
+//! lifetime has passed.
 //!
-//! The library could renew them by itself, but it empties their cache before it fills it, while other
-//! threads read. So new tickets go into a second cache, and those who have the old ones use them to
-//! the end. One thread at a time asks the Kerberos server; while that is away, the old tickets serve.
+//! The library could renew them itself, but it empties the cache before refilling it, while other
+//! threads are reading it. New tickets therefore go into a second cache, and exchanges that hold
+//! the old tickets finish with them. Only one thread at a time contacts the KDC. While the KDC is
+//! unreachable, the old tickets remain in use.
 
 use crate::credentials::{cached, earn};
 use libgssapi::credential::Cred;
@@ -11,36 +13,36 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-/// The tickets of one principal. All logins of the process share them.
+/// The tickets of one principal, shared by all authentication exchanges of the process.
 #[derive(Debug)]
 pub(crate) struct Earned {
     keytab: Place,
     principal: String,
     state: Mutex<State>,
-    /// Held by the thread that asks the Kerberos server.
+    /// Held by the thread that contacts the KDC.
     turn: Mutex<()>,
 }
 
 #[derive(Clone, Debug, Default)]
 struct State {
-    /// How often the Kerberos server was asked.
+    /// The number of requests to the KDC so far.
     attempts: u64,
     kept: Option<Kept>,
-    /// Why the last attempt has failed, if there were no tickets to go on with.
+    /// The error of the last failed attempt, reported when there are no valid tickets.
     failure: String,
 }
 
 #[derive(Clone, Debug)]
 struct Kept {
     tickets: Cred,
-    /// Which of the two caches they are in.
+    /// Which of the two caches holds the tickets.
     is_second: bool,
     renewal: Instant,
     end: Instant,
 }
 
 impl Earned {
-    /// The tickets for the key that `principal` has in `keytab`. None are asked for yet.
+    /// The shared tickets for the key of `principal` in `keytab`. Does not request any tickets yet.
     pub(crate) fn of(keytab: &Place, principal: &str) -> Arc<Earned> {
         static ALL: Mutex<BTreeMap<String, Arc<Earned>>> = Mutex::new(BTreeMap::new());
         let (keytab, principal) = (keytab.clone(), principal.to_owned());
@@ -51,10 +53,10 @@ impl Earned {
         Arc::clone(one)
     }
 
-    /// The tickets as they are now, new ones if need be. That may wait for a Kerberos server.
+    /// The current tickets, renewed if necessary. May block on the KDC.
     ///
     /// # Errors
-    /// If there are none.
+    /// If there are no valid tickets.
     pub(crate) fn tickets(&self) -> Result<Cred, String> {
         let State { attempts, kept, .. } = lock(&self.state).clone();
         let now = Instant::now();
@@ -69,7 +71,7 @@ impl Earned {
         self.renew(&turn, attempts)
     }
 
-    /// Asks for new tickets, unless another thread has done so since there were `attempts`.
+    /// Requests new tickets, unless another thread has done so since the caller read `attempts`.
     fn renew(&self, _turn: &MutexGuard<'_, ()>, attempts: u64) -> Result<Cred, String> {
         let State { attempts: now, kept, failure } = lock(&self.state).clone();
         if now != attempts {
@@ -95,7 +97,7 @@ impl Earned {
         let number = u8::from(is_second);
         let cache = Place::At(format!("MEMORY:{} {:?} {number}", self.principal, self.keytab));
         earn(&self.keytab, &self.principal, &cache)?;
-        // Without the key, so that the library does not renew them as well.
+        // Acquire them without the keytab, so that the library does not renew them as well.
         let tickets = cached(&cache, Some(&self.principal))?;
         let (now, left) = (Instant::now(), tickets.lifetime().unwrap_or_default());
         let (renewal, end) = (now + left.mul_f64(PART_USED), now + left);
@@ -107,8 +109,9 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// The part of the tickets' time after which they are renewed. The library takes those in a cache for
-/// fresh until half of it is over, and each cache has its turn after twice this part.
+/// The fraction of the ticket lifetime after which tickets are renewed. The library considers
+/// cached tickets fresh until half of their lifetime has passed, and each of the two caches is
+/// reused after twice this fraction.
 const PART_USED: f64 = 0.4;
-/// The pause before the next try to renew tickets that are still good.
+/// The delay before retrying a failed renewal while the tickets are still valid.
 const RETRY: Duration = Duration::from_secs(30);

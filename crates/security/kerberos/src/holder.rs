@@ -1,4 +1,4 @@
-//! The tickets by which this process logs in at servers.
+//! The tickets with which this process authenticates to servers.
 
 use crate::credentials::{cached, keys, text};
 use crate::earned::Earned;
@@ -9,10 +9,11 @@ use libgssapi::credential::Cred;
 use sasl::{ClientError, Credentials, Initiator, Krb5, Place};
 use std::sync::Arc;
 
-/// Takes what goes wrong while tickets are renewed, for a log.
+/// A callback that receives ticket renewal errors, for logging.
 pub type Report = Box<dyn Fn(&str) + Send>;
 
-/// A principal with its tickets. They are renewed before they end, as long as this lives.
+/// A principal with its tickets, which are renewed before they expire for as long as this value
+/// lives.
 #[derive(Debug)]
 pub struct Holder {
     krb5: Krb5,
@@ -22,12 +23,12 @@ pub struct Holder {
 }
 
 impl Holder {
-    /// Uses the tickets and keys of `krb5` for logins at servers with the principal `target`.
+    /// Uses the tickets and keys of `krb5` to authenticate to servers with the principal `target`.
     /// `kinit` is the program that renews a ticket cache.
     ///
     /// # Errors
-    /// If the key tab cannot be read or has no key of the principal. The Kerberos server is not
-    /// asked yet, and a cache may still be empty.
+    /// If the keytab cannot be read or has no key for the principal. The KDC is not contacted yet,
+    /// and a cache may still be empty.
     pub fn new(krb5: Krb5, target: Target, kinit: &str, report: Report) -> Result<Holder, String> {
         if let (Some(keytab @ Place::At(_)), None) = (&krb5.keytab, &krb5.cache) {
             keys(keytab, krb5.principal.as_deref())?;
@@ -40,7 +41,7 @@ impl Holder {
         Ok(Holder { krb5, target, earned, _renewal: renewal })
     }
 
-    /// The tickets as they are now, those of the cache first.
+    /// The current tickets, preferring those in the ticket cache.
     fn tickets(&self) -> Result<Cred, String> {
         let Krb5 { principal, cache, .. } = &self.krb5;
         let found = cache.as_ref().map(|cache| cached(cache, principal.as_deref()));

@@ -1,5 +1,5 @@
-//! The client's side of one login: first the tokens of Kerberos, then one in which both sides agree
-//! to leave the connection as it is.
+//! The client side of GSSAPI authentication: first the Kerberos tokens, then a negotiation in which
+//! both sides agree to use no security layer.
 
 use crate::acceptor::NO_PROTECTION;
 use crate::credentials::text;
@@ -11,7 +11,7 @@ use libgssapi::oid::GSS_MECH_KRB5;
 use sasl::{ClientError, Initiator, Reply};
 use std::fmt;
 
-/// The login of this process at one server.
+/// The authentication exchange with one server.
 pub(crate) struct TicketLogin {
     context: ClientCtx,
     first: Vec<u8>,
@@ -20,19 +20,20 @@ pub(crate) struct TicketLogin {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
-    /// Kerberos wants more tokens.
+    /// Kerberos needs more tokens.
     Proving,
-    /// Both sides have proved who they are. The server says next what it offers.
+    /// Both sides are authenticated. The server sends its offer of security layers next.
     Proved,
-    /// This side has chosen. The server has only to say that it is content.
+    /// The client has chosen the security layer and waits for the server's confirmation.
     Chosen,
     Over,
 }
 
 impl TicketLogin {
-    /// Begins a login at the server with this principal. It may ask for a ticket.
+    /// Starts authenticating to the server with this principal. May request a ticket from the KDC.
     pub(crate) fn begin(tickets: Cred, server: Name) -> Result<TicketLogin, String> {
-        // The server proves that it has its key: a stranger in its place learns nothing.
+        // Require mutual authentication, so that an impostor without the server's key learns
+        // nothing.
         let flags = CtxFlags::GSS_C_MUTUAL_FLAG | CtxFlags::GSS_C_INTEG_FLAG;
         let mut context = ClientCtx::new(Some(tickets), server, flags, Some(GSS_MECH_KRB5));
         let first = context.step(None, None).map_err(|error| text(&error))?;

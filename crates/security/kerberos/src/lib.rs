@@ -1,8 +1,11 @@
-//! SASL logins by Kerberos tickets (GSSAPI, RFC 4752), as server and as client.
+//! SASL authentication with Kerberos (GSSAPI, RFC 4752), as server and as client.
 //!
-//! The system's library checks the tickets, with the keys of a key tab, and gets new ones. It may
-//! wait for a Kerberos server when a client's login begins, and only then. `Names` makes users of
-//! Kerberos principals, as ZooKeeper does.
+//! The system's GSSAPI library verifies tickets with the keys of a keytab, and obtains new tickets.
+//! `Names` maps Kerberos principals to users, as ZooKeeper does.
+//!
+//! # Invariants
+//!
+//! - A caller blocks on the KDC only when it starts authenticating as a client.
 #![cfg(feature = "library")]
 
 mod acceptor;

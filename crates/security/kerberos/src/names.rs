@@ -1,11 +1,11 @@
-//! The users that Kerberos principals stand for: `service/host@REALM`, shortened by rules.
+//! Maps Kerberos principals (`service/host@REALM`) to user names with `auth_to_local` rules.
 //!
-//! The rules are those of ZooKeeper's `KerberosName`, which has them from Hadoop:
+//! The rules are those of ZooKeeper's `KerberosName`, which inherited them from Hadoop:
 //! `RULE:[parts:format](match)s/from/to/g` and `DEFAULT`.
 
 use regex::{Captures, Regex};
 
-/// How principals are shortened.
+/// The rules that map principals to user names.
 #[derive(Debug)]
 pub struct Names {
     rules: Vec<Rule>,
@@ -16,14 +16,14 @@ pub struct Names {
 
 #[derive(Debug)]
 enum Rule {
-    /// Takes the first part of a principal of the default realm.
+    /// Maps a principal of the default realm to its first component.
     Default,
     Format(Format),
 }
 
 #[derive(Debug)]
 struct Format {
-    /// How many parts the principal must have before its realm.
+    /// The number of components that the principal must have before its realm.
     parts: usize,
     format: String,
     matches: Option<Regex>,
@@ -31,16 +31,16 @@ struct Format {
     is_repeated: bool,
 }
 
-/// `security.auth_to_local` cannot be read from here on.
+/// The rest of `security.auth_to_local`, from the first rule that cannot be parsed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BadRules(pub String);
 
 impl Names {
-    /// Principals are shortened by the first of the `rules` that fits
-    /// (`security.auth_to_local`). What they leave out comes back unless it is removed.
+    /// Principals are shortened by the first matching rule in `rules` (`security.auth_to_local`).
+    /// The host and realm are then appended again, unless `removes_host` or `removes_realm` is set.
     ///
     /// # Errors
-    /// If the rules cannot be read.
+    /// If the rules cannot be parsed.
     pub fn new(
         rules: &str,
         default_realm: &str,
@@ -52,7 +52,7 @@ impl Names {
         Ok(Names { rules, default_realm, removes_host, removes_realm })
     }
 
-    /// The user that a principal stands for. If no rule makes a simple name of it, that is the
+    /// The user that a principal maps to. If no rule yields a simple name, the user is the
     /// principal itself.
     #[must_use]
     pub fn user(&self, principal: &str) -> String {
@@ -74,7 +74,8 @@ impl Names {
 }
 
 impl Rule {
-    /// What the rule makes of the realm and the parts before it; `None` if it does not fit.
+    /// Applies the rule to the realm and the components of a principal; `None` if it does not
+    /// match.
     fn apply(&self, parts: &[&str], default_realm: &str) -> Option<String> {
         let rule = match self {
             Rule::Default => return (parts[0] == default_realm).then(|| parts[1].to_owned()),
@@ -122,7 +123,7 @@ fn parse(mut text: &str) -> Result<Vec<Rule>, BadRules> {
     Ok(rules)
 }
 
-/// `$1` and the like.
+/// Matches references such as `$1`.
 fn number() -> Regex {
     Regex::new(r"\$(\d+)").expect("a constant")
 }

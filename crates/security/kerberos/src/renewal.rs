@@ -1,8 +1,8 @@
-//! Renews the tickets of a cache before they end, by the program `kinit`, as ZooKeeper does.
+//! Renews the tickets in a cache before they expire by running `kinit`, as ZooKeeper does.
 //!
-//! The library renews tickets only that it has got for a key itself. Those of a cache can be renewed
-//! without a password until their second term, `renew until`, is over; then somebody has to log in
-//! again, and this goes on with the new ones.
+//! The library renews only tickets that it obtained itself with a key. Tickets in a cache can be
+//! renewed without a password until their `renew until` time. After that the user must obtain new
+//! tickets, and renewal continues with those.
 
 use crate::credentials::cached;
 use crate::holder::Report;
@@ -12,7 +12,7 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::thread;
 use std::time::Duration;
 
-/// A thread that renews a cache until this is dropped.
+/// A thread that renews a cache until this value is dropped.
 #[derive(Debug)]
 pub(crate) struct Renewal {
     _life: Sender<()>,
@@ -23,7 +23,8 @@ impl Renewal {
         let (life, end) = channel();
         let (cache, kinit) = (cache.clone(), kinit.to_owned());
         let thread = thread::Builder::new().name("kinit".to_owned());
-        // Without a thread the tickets last as long as they last, which every login says.
+        // If the thread cannot start, the tickets expire, and every authentication then reports
+        // that.
         let _ = thread.spawn(move || renew(&cache, &kinit, &report, &end));
         Renewal { _life: life }
     }
@@ -37,7 +38,7 @@ fn renew(cache: &Place, kinit: &str, report: &Report, end: &Receiver<()>) {
         if end.recv_timeout(pause) != Err(RecvTimeoutError::Timeout) {
             return;
         }
-        // Somebody may have put a new ticket there meanwhile.
+        // Another process may have stored a new ticket in the meantime.
         if left.is_none() || time_left(cache) > left.map(|left| left - pause / 2) {
             failure = None;
             continue;
@@ -50,7 +51,7 @@ fn renew(cache: &Place, kinit: &str, report: &Report, end: &Receiver<()>) {
     }
 }
 
-/// How long a ticket that is good for the time `left` is left alone.
+/// How long to wait before renewing a ticket with the remaining lifetime `left`.
 fn pause(left: Option<Duration>, has_failed: bool) -> Duration {
     let pause = left.map_or(RETRY, |left| left.mul_f64(PART_USED));
     if has_failed { pause.min(RETRY) } else { pause }
@@ -74,9 +75,9 @@ fn run(cache: &Place, kinit: &str) -> Result<(), String> {
     Err(String::from_utf8_lossy(&output.stderr).trim().to_owned())
 }
 
-/// The part of a ticket's time after which it is renewed: ZooKeeper's.
+/// The fraction of a ticket's lifetime after which it is renewed, as in ZooKeeper.
 const PART_USED: f64 = 0.8;
-/// The pause before the next look for a ticket, or the next try to renew one.
+/// The delay before checking for a ticket again, or retrying a renewal.
 const RETRY: Duration = Duration::from_secs(60);
 
 #[cfg(test)]

@@ -1,26 +1,27 @@
-//! The principals of servers, as ZooKeeper's clients and members work them out.
+//! Derives the principals of servers, as ZooKeeper's clients and members do.
 //!
-//! Deviation: Java's library ignores the realm of a server's principal, and goes by `krb5.conf`
-//! alone. Here a realm that is configured counts, and `krb5.conf` decides where there is none.
+//! Deviation: Java's library ignores the realm of a server's principal and uses only `krb5.conf`.
+//! Here a configured realm takes precedence, and `krb5.conf` applies if none is configured.
 
 use crate::credentials::text;
 use libgssapi::name::Name;
 use libgssapi::oid::{GSS_MECH_KRB5, GSS_NT_HOSTBASED_SERVICE, GSS_NT_KRB5_PRINCIPAL};
 
-/// How the principal of a server follows from the name of its host.
+/// How the principal of a server is derived from its host name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Target {
-    /// The whole principal; in `service/_HOST` the second part stands for the host.
+    /// The principal. In `service/_HOST`, the second component is replaced by the host name.
     pub principal: String,
-    /// Whether the system's full name of the host counts, instead of the one that is connected to.
+    /// Whether to use the canonical host name instead of the name that the client connects to.
     pub is_canonical: bool,
-    /// The realm of servers whose principal has none; `None` for that of the client, or what
-    /// `krb5.conf` says of the host.
+    /// The realm for a principal that has none. `None` means the client's realm, or the realm that
+    /// `krb5.conf` maps the host to.
     pub realm: Option<String>,
 }
 
 impl Target {
-    /// The principals to ask a ticket for, the likeliest one first. `own_realm` is the client's.
+    /// The principals to request a ticket for, most likely first. `own_realm` is the client's
+    /// realm.
     pub(crate) fn names(&self, host: &str, own_realm: &str) -> Result<Vec<Name>, String> {
         let principal = match self.principal.split_once('/') {
             Some((service, HOST)) => format!("{service}/{}", host.to_lowercase()),
@@ -59,15 +60,15 @@ pub fn default_realm() -> Option<String> {
     full.rsplit_once('@').map(|(_, realm)| realm.to_owned())
 }
 
-/// The principal of a service on a host by `krb5.conf`, which may have the full name of the host
-/// looked up.
+/// The principal of a service on a host according to `krb5.conf`, which may trigger a lookup of the
+/// canonical host name.
 fn by_system(service: &str, host: &str) -> Result<Name, String> {
     let name = format!("{service}@{host}");
     let name = Name::new(name.as_bytes(), Some(GSS_NT_HOSTBASED_SERVICE));
     name.and_then(|name| name.canonicalize(Some(GSS_MECH_KRB5))).map_err(|error| text(&error))
 }
 
-/// What stands for the host in a principal.
+/// The placeholder for the host name in a principal.
 const HOST: &str = "_HOST";
 
 #[cfg(test)]

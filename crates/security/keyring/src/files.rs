@@ -1,17 +1,17 @@
-//! Files that a crash leaves whole.
+//! Crash-safe file replacement.
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
-/// Replaces a file as a whole: a crash leaves the old one or the new one. It may be read by those
-/// who could read the old one, and a new one by its owner alone.
+/// Replaces a file atomically: a crash leaves either the old or the new content. An existing file
+/// keeps its permissions; a new file is readable only by its owner.
 ///
 /// # Errors
-/// If the folder or the disk does not take it. The old file is then still there.
+/// If the file cannot be written or renamed. The old file is then unchanged.
 pub fn replace_file(path: &Path, bytes: &[u8]) -> io::Result<()> {
-    // Behind a link, the file itself is replaced.
+    // If the path is a symbolic link, replace its target.
     let path = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
     let mut name = path.file_name().unwrap_or_default().to_owned();
     name.push(".new");

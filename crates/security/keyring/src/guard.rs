@@ -1,11 +1,13 @@
-//! Seals the datagrams of a group, and drops those that are foreign, damaged, old or double.
+//! Encrypts the datagrams of a group, and drops those that are foreign, corrupt, stale or
+//! duplicates.
 //!
-//! Each member has a guard. It seals a datagram once, for however many members, and opens what
-//! comes in place. Without keys there is no secret, but the same header and a checksum: accidents
-//! are harmless then, attacks are not.
+//! Each member has one guard. It encrypts a datagram once for any number of recipients, and
+//! decrypts received datagrams in place. Without keys, datagrams are sent in plain text with the
+//! same header and a checksum, which protects against accidents but not against attacks.
 //!
-//! A guard that has just begun knows nobody yet. It takes an old recording for news until the real
-//! sender is heard; the protocol above must bear old datagrams, as it does in any network.
+//! A new guard has no state about other senders. It accepts replayed old datagrams until it
+//! receives a current one from the real sender, so the protocol above must tolerate old datagrams,
+//! as on any network.
 
 mod header;
 mod keys;
@@ -24,58 +26,58 @@ use std::fmt;
 use std::ops::Range;
 use window::Window;
 
-/// Seals and opens the datagrams of one member of a group.
+/// Encrypts and decrypts the datagrams of one member of a group.
 pub struct Guard {
     me: NodeId,
     start: Start,
     secrets: Secrets,
-    /// That of the last datagram that was sealed.
+    /// The counter of the last datagram that was encrypted.
     counter: u64,
-    /// The key that seals, until its time is over.
+    /// The current encryption key, used until it must be replaced.
     key: Option<Key>,
     senders: BTreeMap<NodeId, Sender>,
     refused: Refused,
 }
 
-/// One start of a member's process. A later one is greater.
+/// Identifies one run of a member's process. A later run compares greater.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Start {
-    /// Grows with each start of a member. Others drop what comes from an earlier one.
+    /// Increases with each start of a member. Receivers drop datagrams from an earlier incarnation.
     pub incarnation: u64,
-    /// A random number. It keeps the keys safe if two processes have the same incarnation by
-    /// mistake.
+    /// A random number that keeps the derived keys distinct if two processes have the same
+    /// incarnation by mistake.
     pub salt: u64,
 }
 
-/// A datagram that another member has sent.
+/// An accepted datagram from another member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Opened {
-    /// Its sender.
+    /// The sender.
     pub from: NodeId,
-    /// Where the message lies in the datagram.
+    /// The byte range of the message within the datagram.
     pub message: Range<usize>,
 }
 
 /// Why a datagram is dropped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Refusal {
-    /// It is from another program, or in a form that this version does not know.
+    /// The datagram is from another program, or in a format that this version does not know.
     Foreign,
-    /// It is from another group, or sealed with a key that is not here.
+    /// The datagram is from another group, or is encrypted with a key that is not installed.
     Stranger,
-    /// It was changed on its way, or made by somebody without the key.
+    /// The datagram was modified in transit, or forged without the key.
     Damaged,
-    /// It has come before, or is older than its sender's last start.
+    /// The datagram is a duplicate, or predates its sender's last start.
     Replayed,
-    /// This member has sent it itself.
+    /// This member sent the datagram itself.
     Own,
-    /// Another process has sent it under this member's id: one of the two is configured wrongly.
+    /// Another process sent the datagram with this member's id, so one of the two is misconfigured.
     Twin,
 }
 
 /// How many datagrams were dropped, by [`Refusal`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[allow(missing_docs)] // the variants say it
+#[allow(missing_docs)] // documented at the variants of `Refusal`
 pub struct Refused {
     pub foreign: u64,
     pub strangers: u64,
@@ -85,15 +87,15 @@ pub struct Refused {
     pub twins: u64,
 }
 
-/// What is known of another member.
+/// The receive state for another member.
 struct Sender {
     start: Start,
     window: Window,
-    /// The newest key, and the one before: some datagrams may come late when keys change.
+    /// The newest key and the previous one, because datagrams may arrive late after a key change.
     keys: Vec<Key>,
 }
 
-/// A key for some datagrams of one start of a member.
+/// A key derived for a range of datagrams of one run of a member.
 struct Key {
     mark: [u8; MARK],
     era: u64,
@@ -101,8 +103,8 @@ struct Key {
 }
 
 impl Guard {
-    /// A guard for the member `me` of a group. Groups with different names do not hear each other,
-    /// also if they share keys and addresses.
+    /// Creates a guard for the member `me` of a group. Groups with different names reject each
+    /// other's datagrams, even if they share keys and addresses.
     #[must_use]
     pub fn new(group: &str, me: NodeId, start: Start, keys: Keyring) -> Guard {
         Guard {
@@ -116,7 +118,7 @@ impl Guard {
         }
     }
 
-    /// Appends a datagram to `out`. The parts are its message, one behind the other.
+    /// Appends a datagram to `out`. Its message is the concatenation of `parts`.
     ///
     /// # Panics
     /// If the message is longer than 64 GiB.
@@ -145,10 +147,10 @@ impl Guard {
         self.key = Some(key);
     }
 
-    /// Opens a datagram in place, and counts it if it is refused.
+    /// Verifies and decrypts a datagram in place, and counts it if it is rejected.
     ///
     /// # Errors
-    /// Says why it is to be dropped. Its bytes may then be anything.
+    /// The reason to drop the datagram. Its bytes are then unspecified.
     pub fn open(&mut self, datagram: &mut [u8]) -> Result<Opened, Refusal> {
         let opened = self.judge(datagram);
         if let Err(refusal) = opened {
@@ -186,7 +188,7 @@ impl Guard {
         } else {
             check(datagram)?;
         }
-        // Only now it is true what the header says.
+        // The header can be trusted only from here on.
         if sender == self.me {
             return Err(if start < self.start { Refusal::Own } else { Refusal::Twin });
         }
@@ -226,7 +228,7 @@ impl Sender {
         keys.iter().find(|key| key.is_for(header))
     }
 
-    /// Remembers a datagram that was good, and the key that was derived for it.
+    /// Records an accepted datagram, and the key that was derived for it.
     fn note(&mut self, start: Start, counter: u64, key: Option<Key>) {
         if start > self.start {
             *self = Sender::new(start);
@@ -244,7 +246,8 @@ impl Key {
         Key { mark: header.mark, era: era(header.counter), cipher }
     }
 
-    /// Whether it seals a datagram with this header, of the same start of the same member.
+    /// Whether this is the key for a datagram with this header, given the same run of the same
+    /// member.
     fn is_for(&self, header: &Header) -> bool {
         (self.mark, self.era) == (header.mark, era(header.counter))
     }
@@ -269,7 +272,8 @@ impl fmt::Debug for Guard {
     }
 }
 
-/// What a datagram needs beyond its message, in bytes, with keys or without.
+/// The maximum overhead of a datagram beyond its message, in bytes, with or without keys.
 pub const OVERHEAD_MAX: usize = HEADER + Form::Sealed.proof();
-/// Members that a guard remembers. Without keys anybody can make up ids: memory must have a bound.
+/// The maximum number of senders that a guard tracks. Without keys, sender ids can be forged, so
+/// memory must be bounded.
 const SENDERS_MAX: usize = 4096;

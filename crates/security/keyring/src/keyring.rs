@@ -1,4 +1,4 @@
-//! The keys that the machines of a cluster share. Operators replace them while all go on.
+//! The shared keys of a cluster, which operators can rotate without downtime.
 
 use crate::files::replace_file;
 use base64::Engine;
@@ -12,19 +12,21 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard};
 
-/// The keys of a cluster. The first one seals; all of them open, so that a key can be replaced
-/// while agents go on. Clones are the same ring.
+/// The keys of a cluster. The first (primary) key encrypts and all keys decrypt, so that keys can
+/// be rotated while agents are running. Clones share the same keyring.
 #[derive(Clone, Default)]
 pub struct Keyring(Arc<Ring>);
 
 #[derive(Default)]
 struct Ring {
     keys: RwLock<Vec<Key>>,
-    /// How often they have changed. Whoever derives keys from these sees by it when to do so again.
+    /// The number of changes to the keys. Code that derives other keys from these uses it to detect
+    /// when to derive them again.
     changes: AtomicU64,
-    /// Where the next start reads them.
+    /// The file from which the keys are loaded at the next start.
     file: Option<PathBuf>,
-    /// One change at a time. It waits for the disk; those who seal and open never wait for it.
+    /// Serializes changes. It is held during disk writes; encryption and decryption never wait for
+    /// it.
     change: Mutex<()>,
 }
 
@@ -36,24 +38,24 @@ pub(crate) struct Key {
     text: String,
 }
 
-/// What an operator has done with the keys.
+/// A keyring operation that an operator requests.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Order {
-    /// Nothing: which ones are there?
+    /// List the installed keys.
     #[n(0)]
     List,
-    /// Accept a new key.
+    /// Install a new key for decryption.
     #[n(1)]
     Install(#[n(0)] String),
     /// Encrypt with an installed key.
     #[n(2)]
     Use(#[n(0)] String),
-    /// Accept it no more.
+    /// Remove a key, so that it is no longer accepted.
     #[n(3)]
     Remove(#[n(0)] String),
 }
 
-/// A line that is no key.
+/// The number of a line that is not a valid key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("line {0}: a key is {KEY} bytes in base64, as `quorate agent keygen` prints them")]
 pub struct BadKey(usize);
@@ -64,27 +66,27 @@ pub enum NoKeys {
     /// The file cannot be read.
     #[error("{0}")]
     File(#[from] io::Error),
-    /// It has something else.
+    /// The file contains something other than keys.
     #[error("{0}")]
     Bad(#[from] BadKey),
 }
 
-/// Why a process does not do what an operator wants with its keys.
+/// Why a keyring operation failed.
 #[derive(Debug, thiserror::Error)]
 pub enum Disobeyed {
-    /// There is no key, and so none to replace.
+    /// Encryption is disabled, so there is no key to rotate.
     #[error("it does not encrypt: start all agents with `--keys`")]
     Plain,
-    /// The text is no key.
+    /// The text is not a valid key.
     #[error("a key is {KEY} bytes in base64, as `quorate agent keygen` prints them")]
     Bad,
-    /// It must be installed first.
+    /// The key must be installed first.
     #[error("this key is not installed")]
     Unknown,
-    /// It seals, so it cannot go.
+    /// The key is the primary key and cannot be removed.
     #[error("this key is in use: use another one first")]
     Used,
-    /// The keys are as they were.
+    /// The key file could not be written. The keys are unchanged.
     #[error("the keys cannot be kept in {0}: {1}")]
     File(PathBuf, io::Error),
 }
@@ -98,7 +100,7 @@ impl fmt::Debug for Keyring {
 impl Key {
     fn new(bytes: &[u8; KEY]) -> Key {
         let cipher = XChaCha20Poly1305::new(bytes.into());
-        // The tag of an empty message under a fixed nonce: it names the key, and tells nothing.
+        // The tag of an empty message under a fixed nonce identifies the key without revealing it.
         let payload = Payload { msg: b"", aad: b"quorate key" };
         let named = cipher.encrypt(&Default::default(), payload).expect("it is short");
         let mut mark = [0; MARK];
@@ -113,7 +115,7 @@ impl Key {
 }
 
 impl Keyring {
-    /// A ring of these keys, the one that seals first. Without any, nothing is encrypted.
+    /// Creates a keyring from these keys, primary key first. Without keys, nothing is encrypted.
     #[must_use]
     pub fn new(keys: &[[u8; KEY]]) -> Keyring {
         Keyring::of(keys.iter().map(Key::new).collect(), None)
@@ -123,20 +125,21 @@ impl Keyring {
         Keyring(Arc::new(Ring { keys: RwLock::new(keys), file, ..Ring::default() }))
     }
 
-    /// Reads keys from a file, in which changes are kept.
+    /// Reads keys from a file, to which later changes are also saved.
     ///
     /// # Errors
-    /// If the file cannot be read, or has something else.
+    /// If the file cannot be read, or contains something other than keys.
     pub fn read_file(path: &Path) -> Result<Keyring, NoKeys> {
         let keys = read(&std::fs::read_to_string(path)?)?;
         Ok(Keyring::of(keys, Some(path.to_owned())))
     }
 
-    /// Reads the file again, for those who change it by hand. Returns whether the keys are others
-    /// now. A ring without a file stays as it is.
+    /// Reloads the file, for operators who edit it by hand. Returns whether the keys have changed.
+    /// A keyring without a file is unchanged.
     ///
     /// # Errors
-    /// If the file cannot be read, or has something else. The keys are then as they were.
+    /// If the file cannot be read, or contains something other than keys. The keys are then
+    /// unchanged.
     pub fn reload(&self) -> Result<bool, NoKeys> {
         let _change = self.0.change.lock().unwrap_or_else(PoisonError::into_inner);
         let Some(file) = &self.0.file else { return Ok(false) };
@@ -148,10 +151,10 @@ impl Keyring {
         Ok(!is_same)
     }
 
-    /// Makes a new key, as a line for the file of [`Keyring::read_file`].
+    /// Generates a new key, as a line for the file of [`Keyring::read_file`].
     ///
     /// # Errors
-    /// If the system has no random numbers.
+    /// If the system's random number generator fails.
     pub fn generate() -> Result<String, getrandom::Error> {
         let mut key = [0; KEY];
         getrandom::fill(&mut key)?;
@@ -164,27 +167,27 @@ impl Keyring {
         self.keys().is_empty()
     }
 
-    /// The keys as they are now.
+    /// The current keys.
     pub(crate) fn keys(&self) -> RwLockReadGuard<'_, Vec<Key>> {
         self.0.keys.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// How often the keys have changed.
+    /// The number of changes to the keys.
     pub(crate) fn changes(&self) -> u64 {
         self.0.changes.load(Ordering::Acquire)
     }
 
     fn replace(&self, keys: Vec<Key>) {
         *self.0.keys.write().unwrap_or_else(PoisonError::into_inner) = keys;
-        // Only now: who sees the new number must see the new keys.
+        // Increment last, so that a thread that sees the new count also sees the new keys.
         self.0.changes.fetch_add(1, Ordering::Release);
     }
 
-    /// Does what an operator wants, and returns all keys after it, the one that seals first. It
-    /// waits for the disk. To do the same again changes nothing.
+    /// Performs a keyring operation and returns all resulting keys, primary key first. Blocks on
+    /// the disk. The operations are idempotent.
     ///
     /// # Errors
-    /// Says why nothing has changed.
+    /// The reason for the failure. The keys are then unchanged.
     pub fn obey(&self, order: &Order) -> Result<Vec<String>, Disobeyed> {
         let _change = self.0.change.lock().unwrap_or_else(PoisonError::into_inner);
         let mut keys = self.keys().clone();
@@ -213,7 +216,7 @@ impl Keyring {
         }
         let texts: Vec<String> = keys.iter().map(|key| key.text.clone()).collect();
         if *order != Order::List {
-            // First on disk: an agent that came back with older keys would be alone.
+            // Write to disk first: an agent that restarted with older keys would be isolated.
             if let Some(file) = &self.0.file {
                 let failed = |error| Disobeyed::File(file.clone(), error);
                 replace_file(file, (texts.join("\n") + "\n").as_bytes()).map_err(failed)?;
@@ -224,7 +227,7 @@ impl Keyring {
     }
 }
 
-/// Reads keys as Consul writes them: 32 bytes in base64, one a line.
+/// Parses keys in Consul's format: 32 bytes in base64, one key per line.
 fn read(text: &str) -> Result<Vec<Key>, BadKey> {
     let lines = (1..).zip(text.lines()).filter(|(_, line)| !line.trim().is_empty());
     let keys = lines.map(|(number, line)| Key::read(line).ok_or(BadKey(number)));
@@ -232,9 +235,9 @@ fn read(text: &str) -> Result<Vec<Key>, BadKey> {
     if keys.is_empty() { Err(BadKey(1)) } else { Ok(keys) }
 }
 
-/// A key, in bytes: as `consul keygen` makes them.
+/// The size of a key in bytes, as generated by `consul keygen`.
 pub const KEY: usize = 32;
-/// What names a key in a message.
+/// The size in bytes of the key identifier in a message.
 pub(crate) const MARK: usize = 4;
 
 #[cfg(test)]

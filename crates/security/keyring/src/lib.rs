@@ -1,12 +1,19 @@
-//! Seals what machines send to each other, so that only those with the cluster's keys are heard.
+//! Encrypts and authenticates messages between machines, so that only senders with the cluster's
+//! keys are accepted.
 //!
-//! A [`Keyring`] has the keys. Operators replace one in three steps, in which no message is lost:
-//! all machines get the new key, all seal with it, all forget the old one. There are two ways to
-//! seal:
+//! A [`Keyring`] holds the keys. Operators rotate a key in three steps: install the new key on all
+//! machines, make it the primary key on all, and remove the old key from all. There are two ways to
+//! encrypt:
 //!
-//! - [`Keyring::seal`] is for messages that come seldom and from anybody: it remembers nothing.
+//! - [`Keyring::seal`] is stateless. It is for infrequent messages from arbitrary senders.
 //! - [`Guard`] is for streams of datagrams between the members of a group. It is many times faster,
-//!   and it remembers what has come, so that nothing counts twice.
+//!   and has replay protection.
+//!
+//! # Invariants
+//!
+//! - A [`Guard`] never accepts the same datagram twice.
+//! - No two datagrams are encrypted with the same key and nonce.
+//! - Key rotation loses no message.
 
 mod files;
 mod guard;

@@ -1,25 +1,27 @@
-//! Encrypts what agents send to each other, so that only those with the cluster's key are heard.
+//! Encrypts messages between agents, so that only senders with the cluster's key are accepted.
 //!
 //! ```text
 //! | key: 4 bytes of its hash | nonce 24 | cipher text and tag |
 //! ```
-//! XChaCha20-Poly1305: its nonces are long enough to be drawn at random for the life of a key, by
-//! all agents. What a message is for is sealed with it, so none can be passed off as another.
+//! The cipher is XChaCha20-Poly1305, whose nonces are long enough for all agents to choose them at
+//! random for the lifetime of a key. The purpose of a message is authenticated with it, so one kind
+//! of message cannot be passed off as another.
 
 use crate::keyring::{Key, Keyring, MARK};
 use chacha20poly1305::XNonce;
 use chacha20poly1305::aead::{Aead, Payload};
 
-/// What a message is, so that an answer is no question.
+/// The kind of a message. It is authenticated, so that a response cannot be replayed as a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Purpose<'a> {
-    /// Something that needs no answer.
+    /// A message that needs no response.
     Datagram,
-    /// A question of the gossip.
+    /// A request of the gossip protocol.
     Question,
-    /// A question to the parts above the gossip.
+    /// A request to the layers above the gossip protocol.
     Letter,
-    /// To the question with these first bytes, which no other one has.
+    /// A response to the encrypted request that starts with these bytes, which are unique to that
+    /// request.
     Answer(&'a [u8]),
 }
 
@@ -27,7 +29,7 @@ impl Keyring {
     /// Encrypts a message.
     ///
     /// # Panics
-    /// If the system has no random numbers.
+    /// If the system's random number generator fails.
     #[must_use]
     pub fn seal(&self, purpose: Purpose<'_>, message: &[u8]) -> Vec<u8> {
         let keys = self.keys();
@@ -41,7 +43,7 @@ impl Keyring {
         [&mark[..], &nonce, &sealed].concat()
     }
 
-    /// Decrypts a message; `None` if no key fits, or it is for something else.
+    /// Decrypts a message; `None` if no key matches, or the message has a different purpose.
     #[must_use]
     pub fn open(&self, purpose: Purpose<'_>, sealed: &[u8]) -> Option<Vec<u8>> {
         let keys = self.keys();
@@ -69,9 +71,9 @@ impl<'a> Purpose<'a> {
 }
 
 const NONCE: usize = 24;
-/// The first bytes of a sealed message, of which no two are alike.
+/// The length of the prefix that is unique to each encrypted message.
 const UNIQUE: usize = MARK + NONCE;
-/// What a seal adds to a message, in bytes.
+/// The overhead that encryption adds to a message, in bytes.
 pub const SEAL: usize = MARK + NONCE + 16;
 
 #[cfg(test)]

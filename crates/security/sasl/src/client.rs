@@ -1,4 +1,4 @@
-//! The client's side of logins, whatever the mechanism, and that of DIGEST-MD5:
+//! The client side of SASL authentication: traits for any mechanism, and the DIGEST-MD5 exchange:
 //!
 //! ```text
 //! client                                    server
@@ -13,42 +13,43 @@ use crate::directives::{Directives, Malformed, put, put_quoted};
 use crate::password::Password;
 use std::fmt::Debug;
 
-/// A client's name, and what proves it to servers.
+/// A client's name, and the credentials that prove it to servers.
 pub trait Credentials: Debug + Send + Sync {
-    /// Begins a login at the server with this name or address. `random` must be new for each login,
-    /// and not to be guessed. With Kerberos it may ask for a ticket, and take seconds.
+    /// Starts authenticating to the server with this name or address. `random` must be fresh for
+    /// each exchange and unpredictable. With Kerberos this may request a ticket and take seconds.
     ///
     /// # Errors
     /// If there is no ticket for the server.
     fn begin(&self, host: &str, random: [u8; 16]) -> Result<Box<dyn Initiator>, ClientError>;
 
-    /// The name that the client claims, as far as it is known before a login.
+    /// The name that the client claims, as far as it is known before authentication.
     fn user(&self) -> &str;
 }
 
-/// The client's side of one login.
+/// The client side of one authentication exchange.
 pub trait Initiator: Debug + Send {
     /// The token that opens the exchange. It may be empty.
     fn first_token(&self) -> Vec<u8>;
 
-    /// Takes the server's token.
+    /// Processes the server's token.
     ///
     /// # Errors
-    /// If the login has failed. The connection must be closed.
+    /// If authentication failed. The caller must close the connection.
     fn step(&mut self, token: &[u8]) -> Result<Reply, ClientError>;
 
-    /// What it most likely means if the server refuses the login, for it gives no reason.
+    /// The most likely cause if the server rejects the authentication, since the server gives no
+    /// reason.
     fn refusal(&self) -> &'static str;
 }
 
-/// A name and a password, for logins by DIGEST-MD5.
+/// A user name and password for DIGEST-MD5.
 #[derive(Clone, Debug)]
 pub struct Account {
-    /// What the user logs in to.
+    /// The service that the user authenticates to.
     pub service: Service,
-    /// The name.
+    /// The user name.
     pub user: String,
-    /// The password, which does not go over the wire.
+    /// The password, which is never sent over the wire.
     pub password: Password,
 }
 
@@ -62,7 +63,7 @@ impl Credentials for Account {
     }
 }
 
-/// The client's side of one login by DIGEST-MD5.
+/// The client side of one DIGEST-MD5 exchange.
 #[derive(Debug)]
 pub struct Client {
     service: Service,
@@ -76,37 +77,38 @@ pub struct Client {
 enum State {
     /// The first token was sent, or will be.
     Begun,
-    /// The server must answer with this proof.
+    /// The server must respond with this proof.
     Proved { expected: String },
-    /// The login is over, well or not.
+    /// The exchange has ended, successfully or not.
     Over,
 }
 
 /// What the client does next.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Reply {
-    /// It sends this token.
+    /// Send this token.
     Send(Vec<u8>),
-    /// Both sides have proved who they are: the client is logged in.
+    /// Both sides have proved their identity, and the client is authenticated.
     Done,
 }
 
-/// Why the login failed at the client's side. A server that refuses says so in its own way.
+/// Why authentication failed on the client side. A rejection by the server is reported separately,
+/// by the host protocol.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ClientError {
-    /// The server's token is not one of DIGEST-MD5, or one that this client cannot answer.
+    /// The server's token is not valid DIGEST-MD5, or this client does not support it.
     #[error("the server's token is not one of DIGEST-MD5: {0}")]
     Misbehaved(&'static str),
     /// The server has not proved that it knows the password.
     #[error("the server does not know the password")]
     Impostor,
-    /// Another mechanism has failed.
+    /// An error of another mechanism.
     #[error("{0}")]
     Other(String),
 }
 
 impl Client {
-    /// A login of `user`. `random` must be new for each login, and not to be guessed.
+    /// Starts an exchange as `user`. `random` must be fresh for each exchange and unpredictable.
     #[must_use]
     pub fn new(service: Service, user: &str, password: Password, random: [u8; 16]) -> Client {
         let (user, cnonce) = (user.to_owned(), hex(&random));

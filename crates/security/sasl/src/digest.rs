@@ -1,62 +1,63 @@
-//! What both sides of DIGEST-MD5 compute: the proof that they know the password.
+//! The DIGEST-MD5 computation by which each side proves that it knows the password.
 //!
 //! Source: RFC 2831, section 2.1.2.1, for the quality of protection `auth`.
 
 use md5::{Digest as _, Md5};
 use std::borrow::Cow;
 
-/// The service that a client logs in to. Both sides must have the same, or the proof is wrong.
+/// The service that a client authenticates to. Both sides must use the same one, or the proofs do
+/// not match.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Service {
     /// The name of the protocol.
     pub protocol: &'static str,
-    /// The name that all servers have, which is also the realm of the users.
+    /// The server name shared by all servers, which is also the realm of the users.
     pub server: &'static str,
 }
 
-/// A ZooKeeper server, to its clients.
+/// The service for authentication of clients to a ZooKeeper server.
 pub const CLIENTS: Service = Service { protocol: "zookeeper", server: "zk-sasl-md5" };
-/// A member of an ensemble, to the other members.
+/// The service for authentication between ensemble members.
 pub const BETWEEN_SERVERS: Service =
     Service { protocol: "zookeeper-quorum", server: "zk-quorum-sasl-md5" };
 
 impl Service {
-    /// The `digest-uri` by which a client says what it logs in to.
+    /// The `digest-uri` by which a client identifies the service.
     pub(crate) fn uri(self) -> String {
         format!("{}/{}", self.protocol, self.server)
     }
 }
 
-/// Everything that a proof depends on.
+/// The inputs of a proof.
 pub(crate) struct Proof<'a> {
     pub(crate) user: &'a str,
     pub(crate) realm: &'a str,
     pub(crate) password: &'a str,
     pub(crate) nonce: &'a [u8],
     pub(crate) cnonce: &'a [u8],
-    /// The identity that the client asks for, if it names one.
+    /// The authorization identity that the client requests, if any.
     pub(crate) authzid: Option<&'a [u8]>,
     pub(crate) uri: &'a [u8],
 }
 
-/// The side that proves.
+/// The side that computes the proof.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Side {
     Client,
     Server,
 }
 
-/// The bytes of names and passwords beyond ASCII.
+/// How non-ASCII names and passwords are encoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Encoding {
-    /// Texts that fit are in ISO 8859-1, as the RFC and Java have it.
+    /// ISO 8859-1 if the text is representable in it, as in the RFC and in Java.
     Latin,
-    /// All are in UTF-8, as in clients that do not know better, such as kazoo.
+    /// Always UTF-8, as in non-conforming clients such as kazoo.
     Utf8,
 }
 
 impl Proof<'_> {
-    /// 32 hexadecimal digits.
+    /// Computes the proof as 32 hexadecimal digits.
     pub(crate) fn of(&self, side: Side, encoding: Encoding) -> String {
         let mut secret = Md5::new();
         secret.update(encoding.encode(self.user));
@@ -105,9 +106,9 @@ pub(crate) fn hex(bytes: &[u8]) -> String {
     })
 }
 
-/// How often the nonce was used (`nc`). Each login has a new one.
+/// The nonce count (`nc`). It is always 1, because each exchange has a new nonce.
 pub(crate) const FIRST_USE: &str = "00000001";
-/// The longest token in bytes, of either side.
+/// The maximum size of a token from either side, in bytes.
 pub(crate) const TOKEN_SIZE_MAX: usize = 4096;
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
-//! The text of DIGEST-MD5's tokens: `name=value` and `name="value"`, separated by commas.
+//! The syntax of DIGEST-MD5 tokens: `name=value` and `name="value"`, separated by commas.
 //!
-//! Source: RFC 2831, section 7.1; like most implementations this one takes white space around names
-//! and values, and empty elements.
+//! Source: RFC 2831, section 7.1. Like most implementations, this one accepts whitespace around
+//! names and values, and empty elements.
 
 use std::borrow::Cow;
 
@@ -9,7 +9,7 @@ use std::borrow::Cow;
 #[derive(Debug)]
 pub(crate) struct Directives<'a>(Vec<(&'a [u8], Cow<'a, [u8]>)>);
 
-/// The token is no list of directives.
+/// The token is not a valid list of directives.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Malformed;
 
@@ -35,15 +35,15 @@ impl<'a> Directives<'a> {
         }
     }
 
-    /// The first value with this name, in lower case.
+    /// The first value with this name, which is matched case-insensitively.
     pub(crate) fn first(&self, name: &str) -> Option<&[u8]> {
         self.all(name).next()
     }
 
-    /// The value with this name.
+    /// The only value with this name.
     ///
     /// # Errors
-    /// If there are several: both sides might go by another one.
+    /// If there are several, because the two sides might then use different ones.
     pub(crate) fn only(&self, name: &str) -> Result<Option<&[u8]>, Malformed> {
         let mut values = self.all(name);
         let value = values.next();
@@ -56,7 +56,7 @@ impl<'a> Directives<'a> {
     }
 }
 
-/// The value at the start of the text, and what comes behind it: nothing, or a comma.
+/// Splits off the value at the start of the text. The remainder is empty or starts with a comma.
 fn value(text: &[u8]) -> Result<(Cow<'_, [u8]>, &[u8]), Malformed> {
     let Some(quoted) = text.strip_prefix(b"\"") else {
         let end = text.iter().position(|byte| *byte == b',').unwrap_or(text.len());
@@ -67,7 +67,7 @@ fn value(text: &[u8]) -> Result<(Cow<'_, [u8]>, &[u8]), Malformed> {
     if rest.first().is_some_and(|byte| *byte != b',') { Err(Malformed) } else { Ok((value, rest)) }
 }
 
-/// The text up to the closing quote, and what comes behind that.
+/// The unescaped text up to the closing quote, and the remainder after the quote.
 fn unquote(text: &[u8]) -> Result<(Cow<'_, [u8]>, &[u8]), Malformed> {
     let mut value = Cow::Borrowed(&text[..0]);
     let mut at = 0;
@@ -90,7 +90,7 @@ fn unquote(text: &[u8]) -> Result<(Cow<'_, [u8]>, &[u8]), Malformed> {
     }
 }
 
-/// Appends `name="value"`, behind a comma if something is there.
+/// Appends `name="value"`, preceded by a comma unless `out` is empty.
 pub(crate) fn put_quoted(out: &mut Vec<u8>, name: &str, value: &[u8]) {
     put_name(out, name);
     out.push(b'"');
@@ -103,7 +103,7 @@ pub(crate) fn put_quoted(out: &mut Vec<u8>, name: &str, value: &[u8]) {
     out.push(b'"');
 }
 
-/// Appends `name=value`, behind a comma if something is there.
+/// Appends `name=value`, preceded by a comma unless `out` is empty.
 pub(crate) fn put(out: &mut Vec<u8>, name: &str, value: &str) {
     put_name(out, name);
     out.extend_from_slice(value.as_bytes());

@@ -1,4 +1,4 @@
-//! JAAS files, in which an operator of ZooKeeper names the users of logins.
+//! JAAS files, in which ZooKeeper operators configure SASL users and credentials.
 //!
 //! ```text
 //! Server {
@@ -16,7 +16,7 @@ use crate::password::Password;
 use std::collections::BTreeMap;
 use tokens::{Token, Tokens};
 
-/// Looks a system property up.
+/// Looks up a system property.
 type Property<'a> = dyn FnMut(&str) -> Option<String> + 'a;
 
 /// The sections of a file, by name.
@@ -25,10 +25,10 @@ pub struct Jaas {
     sections: BTreeMap<String, Section>,
 }
 
-/// A section: who logs in, or who can, and by which mechanism.
+/// A section, which defines a mechanism and either a client's credentials or the accepted users.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Section {
-    /// The line in which it begins.
+    /// The line on which the section begins.
     pub line: u32,
     modules: Vec<Module>,
 }
@@ -42,9 +42,9 @@ struct Module {
 /// The mechanism that a section is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mechanism {
-    /// Names and passwords.
+    /// User names and passwords.
     DigestMd5,
-    /// Tickets of a Kerberos server.
+    /// Kerberos tickets.
     Kerberos,
 }
 
@@ -54,7 +54,7 @@ pub enum Mechanism {
 pub struct JaasError {
     /// The line, from 1.
     pub line: u32,
-    /// What is wrong there.
+    /// A description of the error.
     pub wrong: String,
 }
 
@@ -67,10 +67,11 @@ impl Jaas {
         Jaas::parse_with(text, &mut |_| None)
     }
 
-    /// Reads a file in whose values `${name}` stands for one of these system properties.
+    /// Parses a file, and expands `${name}` in values to the system property that `property`
+    /// returns.
     ///
     /// # Errors
-    /// As [`Jaas::parse`], and for a property that is not set.
+    /// As [`Jaas::parse`], and if a property is not set.
     pub fn parse_with(text: &str, property: &mut Property<'_>) -> Result<Jaas, JaasError> {
         let mut tokens = Tokens::new(text)?;
         let mut jaas = Jaas::default();
@@ -103,7 +104,8 @@ impl Jaas {
 }
 
 impl Section {
-    /// What the section is for. ZooKeeper reads names and passwords from the options of any module.
+    /// The section's mechanism. ZooKeeper reads user names and passwords from the options of any
+    /// module.
     #[must_use]
     pub fn mechanism(&self) -> Mechanism {
         let is_kerberos = |module: &Module| module.class.ends_with(".Krb5LoginModule");
@@ -114,7 +116,8 @@ impl Section {
         }
     }
 
-    /// The users who can log in here: the options `user_<name>="password"` of all modules.
+    /// The users that may authenticate to this process: the options `user_<name>="password"` of all
+    /// modules.
     #[must_use]
     pub fn users(&self) -> BTreeMap<String, Password> {
         let options = self.modules.iter().flat_map(|module| &module.options);
@@ -124,13 +127,15 @@ impl Section {
         users.collect()
     }
 
-    /// The user who logs in elsewhere from here: the options `username` and `password`.
+    /// The credentials with which this process authenticates to a server: the options `username`
+    /// and `password`.
     #[must_use]
     pub fn login(&self) -> Option<(&str, &Password)> {
         Some((self.option("username")?.reveal(), self.option("password")?))
     }
 
-    /// An option of any module. All are kept as secrets: the file does not say which are.
+    /// An option of any module. All options are treated as secrets, because the file does not mark
+    /// which ones are.
     #[must_use]
     pub fn option(&self, name: &str) -> Option<&Password> {
         self.modules.iter().find_map(|module| module.options.get(name))
@@ -161,8 +166,8 @@ fn modules(tokens: &mut Tokens<'_>, property: &mut Property<'_>) -> Result<Vec<M
     Ok(modules)
 }
 
-/// Puts system properties in place of `${name}`, as the JDK's `PropertyExpander` does. It leaves
-/// `${{...}}` alone, and a `${` without an end.
+/// Expands `${name}` to system properties, as the JDK's `PropertyExpander` does. `${{...}}` and an
+/// unterminated `${` are left unchanged.
 fn expand(mut rest: &str, line: u32, property: &mut Property<'_>) -> Result<String, JaasError> {
     let mut value = String::new();
     while let Some((before, after)) = rest.split_once("${") {

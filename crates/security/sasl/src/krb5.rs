@@ -1,46 +1,48 @@
-//! The options of a JAAS section for Kerberos: whose tickets and keys are used, and where they are.
+//! The Kerberos options of a JAAS section: the principal, and the locations of its tickets and
+//! keys.
 //!
-//! Source: the JDK's `Krb5LoginModule`. Options for programs that ask people for passwords mean
-//! nothing here.
+//! Source: the JDK's `Krb5LoginModule`. Options for interactive password prompts are ignored.
 
 use crate::jaas::Section;
 
-/// Where a process has its Kerberos tickets from.
+/// Where a process gets its Kerberos tickets.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Krb5 {
-    /// The own name, as `user@REALM` or `service/host@REALM`; `None` for that of the ticket cache.
+    /// The process's principal, as `user@REALM` or `service/host@REALM`; `None` uses the principal
+    /// of the ticket cache.
     pub principal: Option<String>,
-    /// Where others have left tickets (`useTicketCache`), which is looked at first.
+    /// A ticket cache that another program fills (`useTicketCache`). It is tried first.
     pub cache: Option<Place>,
-    /// The keys that tickets can be had for (`useKeyTab`).
+    /// The keytab with which tickets can be obtained (`useKeyTab`).
     pub keytab: Option<Place>,
 }
 
-/// A file of Kerberos.
+/// The location of a keytab or ticket cache.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Place {
-    /// The one that the system's configuration or the environment names.
+    /// The default from the system configuration or the environment.
     System,
-    /// This one: a path, or a name with its type, such as `FILE:/tmp/krb5cc_0`.
+    /// An explicit path, or a name with its type, such as `FILE:/tmp/krb5cc_0`.
     At(String),
 }
 
-/// A section leaves open where its tickets come from.
+/// A section does not specify how to get tickets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NoTickets {
-    /// It names neither a key tab nor a cache.
+    /// The section has neither a keytab nor a ticket cache.
     #[error("it has neither useKeyTab=true nor useTicketCache=true")]
     NoSource,
-    /// A key tab can have the keys of many.
+    /// The section has no principal, which is required because a keytab can hold keys of several
+    /// principals.
     #[error("it has no principal")]
     NoPrincipal,
 }
 
 impl Krb5 {
-    /// Reads the options of a section by which a process logs in elsewhere.
+    /// Reads the options of a section with which a process authenticates as a client.
     ///
     /// # Errors
-    /// If it has no tickets by them.
+    /// If the options do not specify how to get tickets.
     pub fn of(section: &Section) -> Result<Krb5, NoTickets> {
         let text = |name| section.option(name).map(|value| value.reveal().to_owned());
         let place = |uses, name| {

@@ -1,8 +1,7 @@
-//! Logs in by SASL, as client and as server, and reads the JAAS files that configure logins.
+//! SASL authentication, as client and as server, and a parser for the JAAS files that configure it.
 //!
-//! A login is an exchange of tokens: opaque bytes, which the host carries in its own frames. Both
-//! sides are values that take a token and return the next one. They own no socket and no
-//! randomness.
+//! Authentication is an exchange of tokens: opaque bytes that the caller transports in its own
+//! frames. Each side is a state machine that takes a token and returns the next one.
 //!
 //! ```ignore
 //! let mut client = sasl::Client::new(sasl::CLIENTS, user, password, random);
@@ -12,10 +11,14 @@
 //! }
 //! ```
 //!
-//! The mechanism here is DIGEST-MD5 (RFC 2831), with the names that ZooKeeper has given to its
-//! services. It keeps the password off the wire, but MD5 is weak and the connection goes on in plain
-//! text: use it over TLS. Others implement [`Credentials`] and [`Acceptor`]; the crate `kerberos`
-//! does.
+//! This crate implements DIGEST-MD5 (RFC 2831), with ZooKeeper's service names. It keeps the
+//! password off the wire, but MD5 is weak and the connection remains unencrypted, so use it over
+//! TLS. Other mechanisms implement [`Credentials`] and [`Acceptor`], as the `kerberos` crate does.
+//!
+//! # Invariants
+//!
+//! - This crate does no I/O and has no source of randomness. The caller supplies both.
+//! - A token that exceeds the size limit is always rejected.
 
 mod client;
 mod digest;

@@ -1,7 +1,8 @@
-//! Logins between the members of an ensemble: both sides, over a stream of bytes.
+//! SASL authentication between ensemble members: both sides, over a byte stream.
 //!
-//! The side that has connected begins. The other one looks at the first bytes: without a login it
-//! lets the connection in if none is required, and those bytes belong to whatever comes next.
+//! The connecting side starts. The accepting side inspects the first bytes. If they are not an
+//! authentication packet and authentication is optional, it accepts the connection and leaves those
+//! bytes for the next protocol.
 
 mod hosts;
 
@@ -11,15 +12,15 @@ use crate::client::{ClientError, Initiator, Reply};
 use crate::packet::{self, MAGIC, NoPacket, Status};
 use crate::server::{Answer, Login};
 
-/// What a side does next.
+/// What the caller must do next.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Next {
-    /// It reads more.
+    /// Read more bytes.
     Read,
-    /// It sends these bytes, and reads more.
+    /// Send these bytes, then read more.
     Send(Vec<u8>),
-    /// It sends these bytes, if any. The login is over, and what is left of the inbound bytes comes
-    /// after it.
+    /// Send these bytes, if any. The exchange has ended, and the remaining inbound bytes belong to
+    /// the next protocol.
     GoOn(Vec<u8>),
 }
 
@@ -27,28 +28,28 @@ pub enum Next {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{reason}")]
 pub struct NoLogin {
-    /// The last bytes for the other side, if any.
+    /// Bytes to send to the peer before closing, if any.
     pub farewell: Vec<u8>,
     /// The reason, for the log.
     pub reason: String,
 }
 
-/// The login of the member that has connected.
+/// The connecting member's side of the exchange.
 #[derive(Debug)]
 pub struct Dialling(Box<dyn Initiator>);
 
 impl Dialling {
-    /// Begins it: the first bytes are to be sent.
+    /// Starts the exchange, and returns the first bytes to send.
     #[must_use]
     pub fn new(client: Box<dyn Initiator>) -> (Dialling, Vec<u8>) {
         let first = packet::make(Status::GoesOn, &client.first_token());
         (Dialling(client), first)
     }
 
-    /// Takes what it needs from the front of the bytes that have come.
+    /// Consumes the next packet from the front of `inbound`, if it is complete.
     ///
     /// # Errors
-    /// If the other side refuses the login, or does not know what a login is.
+    /// If the peer rejects the authentication, or does not support it.
     pub fn step(&mut self, inbound: &mut Vec<u8>) -> Result<Next, NoLogin> {
         let (status, token) = match packet::take(inbound) {
             Ok(None) => return Ok(Next::Read),
@@ -72,7 +73,7 @@ impl Dialling {
     }
 }
 
-/// The login of a member that has connected to this one.
+/// The accepting member's side of the exchange.
 #[derive(Debug)]
 pub struct Accepting {
     login: Box<dyn Login>,
@@ -81,16 +82,16 @@ pub struct Accepting {
 }
 
 impl Accepting {
-    /// Waits for a login, which may be `required`.
+    /// Waits for the peer to authenticate, which is mandatory if `required` is set.
     #[must_use]
     pub fn new(login: Box<dyn Login>, required: bool) -> Accepting {
         Accepting { login, required, rounds: 0 }
     }
 
-    /// Takes what it needs from the front of the bytes that have come.
+    /// Consumes the next packet from the front of `inbound`, if it is complete.
     ///
     /// # Errors
-    /// If there is no login and one is required.
+    /// If authentication is required and is missing or fails.
     pub fn step(&mut self, inbound: &mut Vec<u8>) -> Result<Next, NoLogin> {
         let known = inbound.len().min(MAGIC.len());
         if self.rounds == 0 && inbound[..known] != MAGIC[..known] {
@@ -114,10 +115,10 @@ impl Accepting {
         }
     }
 
-    /// The other side has sent everything.
+    /// Handles the end of the peer's stream.
     ///
     /// # Errors
-    /// If a login is required.
+    /// If authentication is required.
     pub fn end(&self) -> Result<(), NoLogin> {
         self.without("it ends without a login, and quorum.auth.serverRequireSasl is true").map(drop)
     }
@@ -126,7 +127,7 @@ impl Accepting {
         if self.required { Err(failed(reason)) } else { Ok(Next::GoOn(Vec::new())) }
     }
 
-    /// Without need for a login, the other side may go on after a failed one.
+    /// Rejects the authentication. If it is optional, the peer may continue anyway.
     fn refuse(&self, reason: String) -> Result<Next, NoLogin> {
         let farewell = packet::make(Status::Refused, &[]);
         if self.required { Err(NoLogin { farewell, reason }) } else { Ok(Next::GoOn(farewell)) }
@@ -137,7 +138,7 @@ fn failed(reason: &str) -> NoLogin {
     NoLogin { farewell: Vec::new(), reason: reason.to_owned() }
 }
 
-/// Tokens of the side that connects. ZooKeeper allows as many.
+/// The maximum number of tokens from the connecting side, as in ZooKeeper.
 const ROUNDS_MAX: u8 = 5;
 
 #[cfg(test)]

@@ -1,16 +1,16 @@
-//! The packets in which members of an ensemble carry the tokens of a login.
+//! The packets that carry SASL tokens between ensemble members.
 //!
 //! ```text
 //! magic      8 bytes
-//! status     4 bytes: 0 goes on, 1 logged in, -1 refused
+//! status     4 bytes: 0 in progress, 1 authenticated, -1 rejected
 //! length     4 bytes, -1 for no token
 //! token
 //! ```
 //!
-//! Nothing else between members begins with the magic, so the first bytes tell whether the other
-//! side logs in. Source: ZooKeeper's `QuorumAuth`, 3.9.5.
+//! No other message between members begins with the magic, so the first bytes show whether the peer
+//! authenticates. Source: ZooKeeper's `QuorumAuth`, 3.9.5.
 
-/// How a login stands after a packet.
+/// The state of the exchange after a packet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Status {
     GoesOn = 0,
@@ -18,13 +18,13 @@ pub(crate) enum Status {
     Refused = -1,
 }
 
-/// The bytes are no such packet.
+/// The bytes are not a valid authentication packet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct NoPacket;
 
 pub(crate) const MAGIC: [u8; 8] = 0x5f24_3501_3501_edcc_u64.to_be_bytes();
 
-/// Takes a packet from the front; `None` if more bytes are needed.
+/// Removes a packet from the front of `inbound`; `None` if more bytes are needed.
 pub(crate) fn take(inbound: &mut Vec<u8>) -> Result<Option<(Status, Vec<u8>)>, NoPacket> {
     let known = inbound.len().min(MAGIC.len());
     if inbound[..known] != MAGIC[..known] {
@@ -53,7 +53,7 @@ pub(crate) fn take(inbound: &mut Vec<u8>) -> Result<Option<(Status, Vec<u8>)>, N
     Ok(Some((status, packet[HEAD_SIZE..].to_vec())))
 }
 
-/// A whole packet.
+/// Encodes a packet.
 pub(crate) fn make(status: Status, token: &[u8]) -> Vec<u8> {
     let length = i32::try_from(token.len()).expect("tokens are short");
     let mut packet = Vec::with_capacity(HEAD_SIZE + token.len());
@@ -65,5 +65,6 @@ pub(crate) fn make(status: Status, token: &[u8]) -> Vec<u8> {
 }
 
 const HEAD_SIZE: usize = 16;
-/// The longest token in bytes: a Kerberos ticket with many groups has some ten thousand.
+/// The maximum size of a token in bytes. A Kerberos ticket with many groups can have tens of
+/// thousands of bytes.
 const TOKEN_SIZE_MAX: usize = 64 << 10;

@@ -1,4 +1,4 @@
-//! A password, which no message shows.
+//! A password type that never appears in logs or errors.
 
 use std::fmt;
 
@@ -7,13 +7,13 @@ use std::fmt;
 pub struct Password(String);
 
 impl Password {
-    /// Takes the text.
+    /// Wraps the text of a password.
     #[must_use]
     pub fn new(text: impl Into<String>) -> Password {
         Password(text.into())
     }
 
-    /// The text, for those who prove that they know it.
+    /// The plain text, for computing proofs.
     #[must_use]
     pub fn reveal(&self) -> &str {
         &self.0

@@ -1,6 +1,7 @@
-//! The server's side of a login by DIGEST-MD5.
+//! The server side of DIGEST-MD5 authentication.
 //!
-//! It accepts what Java's does, and its tokens are those of Java: a client sees no difference.
+//! It accepts the same tokens and sends the same tokens as Java's implementation, so clients see no
+//! difference.
 
 use crate::digest::{Encoding, FIRST_USE, Proof, Service, Side, TOKEN_SIZE_MAX, hex};
 use crate::directives::{Directives, Malformed, put, put_quoted};
@@ -10,22 +11,22 @@ use std::collections::BTreeMap;
 use std::fmt::{self, Debug};
 use std::sync::Arc;
 
-/// The server's side of a mechanism.
+/// The server side of a mechanism.
 pub trait Acceptor: Debug + Send + Sync {
-    /// Begins a login. No two logins of a process may have the same `number`.
+    /// Starts an exchange. `number` must be unique among all exchanges of the process.
     fn begin(&self, number: u128) -> Box<dyn Login>;
 }
 
-/// The server's side of one login.
+/// The server side of one authentication exchange.
 pub trait Login: Debug + Send {
-    /// Takes the client's token.
+    /// Processes the client's token.
     ///
     /// # Errors
-    /// If the login has failed. Nothing that comes later can complete it.
+    /// If authentication failed. No later token can complete the exchange.
     fn step(&mut self, token: &[u8]) -> Result<Answer, Refused>;
 }
 
-/// The users of a service, who log in by DIGEST-MD5.
+/// The users that may authenticate to a service with DIGEST-MD5.
 #[derive(Clone, Debug)]
 pub struct Accounts(Arc<Shared>);
 
@@ -33,7 +34,7 @@ pub struct Accounts(Arc<Shared>);
 struct Shared {
     service: Service,
     users: BTreeMap<String, Password>,
-    /// The nonces are made from it.
+    /// The secret from which nonces are derived.
     secret: Secret,
 }
 
@@ -54,25 +55,25 @@ enum State {
 /// What the server does next.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
-    /// It sends this token, and waits for another one.
+    /// Send this token and wait for the next one.
     Challenge(Vec<u8>),
-    /// The client has logged in.
+    /// The client is authenticated.
     Accepted(Accepted),
 }
 
-/// A login that is complete.
+/// The result of a successful authentication.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Accepted {
-    /// The name that the client has proved.
+    /// The authenticated user name.
     pub user: String,
     /// The last token, which proves to the client that the server knows the password too.
     pub token: Vec<u8>,
 }
 
-/// Why a login failed. The text is for the server's log; clients learn only that it failed.
+/// Why authentication failed. The text is for the server's log; clients learn only that it failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refused {
-    /// The token is not what the mechanism asks for now.
+    /// The token is not what the mechanism expects at this step.
     #[error("{0}")]
     Malformed(&'static str),
     /// There is no user with this name.
@@ -81,15 +82,15 @@ pub enum Refused {
     /// The client does not know the user's password.
     #[error("wrong password of user {0:?}")]
     WrongPassword(String),
-    /// The client is logging in to something else.
+    /// The client requested a different service.
     #[error("the client logs in to {0:?}")]
     OtherService(String),
-    /// Another mechanism has refused it.
+    /// An error of another mechanism.
     #[error("{0}")]
     Other(String),
 }
 
-/// Random bytes, which no message shows.
+/// Random bytes that are hidden from `Debug` output.
 struct Secret([u8; 32]);
 
 impl Debug for Secret {
@@ -99,7 +100,8 @@ impl Debug for Secret {
 }
 
 impl Accounts {
-    /// The users of `service`. `secret` must be new for each process, and not to be guessed.
+    /// Creates the accounts of `service`. `secret` must be fresh for each process and
+    /// unpredictable.
     #[must_use]
     pub fn new(service: Service, users: BTreeMap<String, Password>, secret: [u8; 32]) -> Accounts {
         Accounts(Arc::new(Shared { service, users, secret: Secret(secret) }))
@@ -107,8 +109,8 @@ impl Accounts {
 }
 
 impl Acceptor for Accounts {
-    /// The nonce follows from the number. One that came again would let an eavesdropper log in by
-    /// what it has heard.
+    /// The nonce is derived from `number`. A repeated nonce would let an eavesdropper replay a
+    /// recorded response.
     fn begin(&self, number: u128) -> Box<dyn Login> {
         let digest = Sha256::new_with_prefix(self.0.secret.0).chain_update(number.to_be_bytes());
         let nonce = hex(&digest.finalize()[..NONCE_SIZE]);
@@ -172,7 +174,7 @@ impl Login for DigestLogin {
             return Err(Refused::Malformed("the token is too long"));
         }
         match std::mem::replace(&mut self.state, State::Over) {
-            // The first token says nothing. Java does not look at it either.
+            // The first token carries no information. Java ignores it too.
             State::Fresh => {
                 self.state = State::Challenged;
                 Ok(Answer::Challenge(self.accounts.0.challenge(&self.nonce)))
@@ -183,13 +185,13 @@ impl Login for DigestLogin {
     }
 }
 
-/// Compares in a time that does not depend on where the two differ.
+/// Compares in constant time, regardless of where the inputs differ.
 fn is_same(a: &[u8], b: &[u8]) -> bool {
     a.len() == b.len() && a.iter().zip(b).fold(0, |differs, (a, b)| differs | (a ^ b)) == 0
 }
 
 const MALFORMED: Refused = Refused::Malformed("the token is not one of DIGEST-MD5");
-/// Bytes of a nonce: enough that none comes again by chance.
+/// The size of a nonce in bytes: large enough that none repeats by chance.
 const NONCE_SIZE: usize = 16;
 
 #[cfg(test)]

@@ -1,9 +1,9 @@
 //! The two ends of a connection: [`Server`] accepts, [`Client`] connects.
 //!
-//! Both hold their configuration behind a handle. With [`Options::reload`], a thread looks every
-//! second whether a file has changed, and new connections use what it reads. Connections that are
-//! open stay. Guarantee: files that cannot be used leave the old configuration in place, and are
-//! logged once.
+//! Both hold their configuration through a replaceable handle. With [`Options::reload`], a thread
+//! checks every second whether a file has changed, and new connections use the reloaded files. Open
+//! connections are unaffected. If the new files are invalid, the old configuration stays in place
+//! and the error is logged once.
 
 use crate::error::Error;
 use crate::expiry::Expiry;
@@ -39,14 +39,15 @@ struct ServerSide {
     parts: ServerParts,
 }
 
-/// What a server's configuration is made of. It is made again for a client whose name is checked,
-/// since the check belongs to the handshake and has to know that client.
+/// The components of a server configuration. The configuration is rebuilt for each client whose
+/// host name is verified, because that check is part of the handshake and needs the client's
+/// address.
 #[derive(Debug)]
 struct ServerParts {
     provider: Arc<CryptoProvider>,
     versions: Vec<&'static SupportedProtocolVersion>,
     identity: Arc<SingleCertAndKey>,
-    /// `None` if clients are not asked for certificates.
+    /// `None` if client certificates are not requested.
     trust: Option<Arc<Trust>>,
     is_mandatory: bool,
     expiry: Option<Expiry>,
@@ -56,13 +57,13 @@ impl Server {
     /// Reads the files.
     ///
     /// # Errors
-    /// If a file cannot be used, or the settings cannot work together.
+    /// If a file cannot be used, or the settings conflict.
     pub fn open(options: Options) -> Result<Server, Error> {
         let current = reload::open(&options, server_side, Some(warn_of_expiry))?;
         Ok(Server { options, current })
     }
 
-    /// When the present certificate, or a CA above it, expires.
+    /// When the current certificate, or a CA above it, expires.
     #[must_use]
     pub fn expiry(&self) -> Option<Expiry> {
         self.current.get().parts.expiry.clone()
@@ -74,19 +75,19 @@ impl Server {
         self.options.client_auth == ClientAuth::Need
     }
 
-    /// The configuration for a connection that begins now. It neither checks the names of clients nor
-    /// asks anybody whether their certificates are revoked: [`Server::accept`] does.
+    /// The current configuration for new connections. It does no host name verification of clients
+    /// and no online revocation checks; [`Server::accept`] does both.
     #[must_use]
     pub fn config(&self) -> Arc<ServerConfig> {
         Arc::clone(&self.current.get().config)
     }
 
-    /// Makes a connection of a stream that a client at this address has opened. The caller limits
-    /// the time.
+    /// Performs the server handshake on a stream from the client at `remote`. The caller must apply
+    /// a timeout.
     ///
     /// # Errors
-    /// If the stream fails, or one side does not accept the other. The other side has then been
-    /// sent an alert.
+    /// If the stream fails, or one side rejects the other. The rejected side has then been sent an
+    /// alert.
     pub async fn accept<S>(&self, stream: S, remote: IpAddr) -> io::Result<server::TlsStream<S>>
     where
         S: AsyncRead + AsyncWrite + Unpin,
@@ -97,7 +98,7 @@ impl Server {
         if let Some(trust) = &side.parts.trust {
             let shown = stream.get_ref().1.peer_certificates();
             if let Err(error) = trust.ask(shown, Purpose::Client).await {
-                let _ = stream.shutdown().await; // it ends in any case
+                let _ = stream.shutdown().await; // the connection closes anyway
                 return Err(error);
             }
         }
@@ -135,7 +136,7 @@ impl ServerParts {
         })
     }
 
-    /// The configuration for a client, or for all clients if their names are not checked.
+    /// The configuration for one client, or for all clients if their host names are not verified.
     fn config(&self, host: Option<Host>) -> Result<Arc<ServerConfig>, rustls::Error> {
         let verifier: Arc<dyn ClientCertVerifier> = match &self.trust {
             None => WebPkiClientVerifier::no_client_auth(),
@@ -149,8 +150,8 @@ impl ServerParts {
             .with_protocol_versions(&self.versions)?
             .with_client_cert_verifier(verifier)
             .with_cert_resolver(Arc::clone(&self.identity) as Arc<dyn ResolvesServerCert>);
-        // Each connection proves its certificate anew, so one that is not trusted any more is
-        // worthless at once.
+        // Disable session resumption, so that every connection is verified again and a certificate
+        // that is no longer trusted is rejected immediately.
         config.session_storage = Arc::new(NoServerSessionStorage {});
         config.send_tls13_tickets = 0;
         Ok(Arc::new(config))
@@ -188,24 +189,24 @@ impl Client {
     /// Reads the files.
     ///
     /// # Errors
-    /// If a file cannot be used, or the settings cannot work together.
+    /// If a file cannot be used, or the settings conflict.
     pub fn open(options: Options) -> Result<Client, Error> {
         Ok(Client { current: reload::open(&options, client_side, None)?, options })
     }
 
-    /// The configuration for a connection that begins now. It asks nobody whether the server's
-    /// certificate is revoked: [`Client::connect`] does.
+    /// The current configuration for new connections. It does no online revocation check of the
+    /// server's certificate; [`Client::connect`] does.
     #[must_use]
     pub fn config(&self) -> Arc<ClientConfig> {
         Arc::clone(&self.current.get().config)
     }
 
-    /// Makes a connection of a stream to a server that was found under this name or address. The
-    /// caller limits the time.
+    /// Performs the client handshake on a stream to the server with this name or address. The
+    /// caller must apply a timeout.
     ///
     /// # Errors
-    /// If the stream fails, or one side does not accept the other. With TLS 1.3 a server refuses
-    /// the client's certificate later: the first read then fails.
+    /// If the stream fails, or one side rejects the other. With TLS 1.3, a server rejects the
+    /// client's certificate only after this call returns, so the first read fails instead.
     pub async fn connect<S>(&self, stream: S, host: &str) -> io::Result<client::TlsStream<S>>
     where
         S: AsyncRead + AsyncWrite + Unpin,
@@ -217,12 +218,12 @@ impl Client {
         side.connect(Arc::clone(&side.config), name, stream).await
     }
 
-    /// As [`Client::connect`], by the rules of ZooKeeper's `ZKTrustManager` for members: the
-    /// certificate may have the name or the `address` of the peer. If `host` is an address, the name
-    /// comes from the DNS, where the settings allow that.
+    /// Like [`Client::connect`], but with the rules of ZooKeeper's `ZKTrustManager` for members:
+    /// the certificate may contain either the name or the `address` of the peer. If `host` is an
+    /// address, the name is found by reverse DNS lookup, if the settings allow that.
     ///
     /// # Errors
-    /// Those of [`Client::connect`].
+    /// The same as [`Client::connect`].
     pub async fn connect_member<S>(
         &self,
         stream: S,
@@ -265,7 +266,7 @@ impl ClientSide {
             TlsConnector::from(config).connect(name, stream).await.map_err(in_plain_words)?;
         let shown = stream.get_ref().1.peer_certificates();
         if let Err(error) = self.trust.ask(shown, Purpose::Server).await {
-            let _ = stream.shutdown().await; // it ends in any case
+            let _ = stream.shutdown().await; // the connection closes anyway
             return Err(error);
         }
         Ok(stream)
@@ -314,7 +315,7 @@ fn versions(options: &Options) -> Result<Vec<&'static SupportedProtocolVersion>,
     Ok(versions.collect())
 }
 
-/// The cryptography of everything that speaks TLS here.
+/// The cryptography provider for all TLS in this project.
 #[expect(
     deprecated,
     reason = "ring builds everywhere without a C toolchain; its lack of key exchange against quantum computers is known"
@@ -324,7 +325,7 @@ pub fn cryptography() -> CryptoProvider {
     ring::default_provider()
 }
 
-/// The same with the cipher suites that are allowed.
+/// The cryptography provider, restricted to the enabled cipher suites.
 fn provider(options: &Options) -> Result<Arc<CryptoProvider>, Error> {
     let mut provider = cryptography();
     if let Some(allowed) = &options.cipher_suites {

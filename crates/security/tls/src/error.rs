@@ -2,10 +2,10 @@
 
 use std::path::{Path, PathBuf};
 
-/// An error of the operator's files or settings. To try again helps only after they have changed.
+/// An error in the operator's files or settings. Retrying helps only after they have changed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    /// A file cannot be read, or does not have what it should.
+    /// A file cannot be read, or has invalid content.
     #[error("{}: {cause}", path.display())]
     File {
         /// The file.
@@ -13,7 +13,7 @@ pub enum Error {
         /// What is wrong, and what to do if that is known.
         cause: String,
     },
-    /// The settings cannot work together.
+    /// The settings conflict.
     #[error("{0}")]
     Settings(String),
 }

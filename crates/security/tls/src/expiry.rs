@@ -1,4 +1,4 @@
-//! When a server's own certificate stops working, and the warning before that.
+//! The expiry of a server's own certificate, and the warning that precedes it.
 
 use crate::identity::parse;
 use der::DateTime;
@@ -6,20 +6,20 @@ use rustls::pki_types::CertificateDer;
 use std::time::Duration;
 use x509_parser::prelude::X509Certificate;
 
-/// The validity of that certificate of a chain which ends first.
+/// The validity period of the certificate in a chain that expires first.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Expiry {
     /// The certificate's subject.
     pub subject: String,
-    /// Its first second, counted from 1970.
+    /// The first valid second, as Unix time.
     pub not_before: i64,
-    /// Its last second.
+    /// The last valid second, as Unix time.
     pub not_after: i64,
 }
 
 impl Expiry {
-    /// Looks at the first certificate of `chain`, and at its issuers there and in the trust store.
-    /// Of a CA that is there twice, the renewed certificate counts.
+    /// Considers the first certificate of `chain`, and its issuers in the chain and in the trust
+    /// store. If a CA appears twice, its renewed certificate is used.
     pub(crate) fn of(
         chain: &[CertificateDer<'_>],
         trusted: &[CertificateDer<'_>],
@@ -39,8 +39,9 @@ impl Expiry {
         })
     }
 
-    /// What an operator must be told at this time. Tools such as cert-manager renew a certificate
-    /// when a third of its lifetime is left, so a warning comes only in the last quarter.
+    /// The warning for the operator at time `now`, if any. Tools such as cert-manager renew a
+    /// certificate when a third of its lifetime is left, so the warning starts only in the last
+    /// quarter.
     pub(crate) fn warning(&self, now: i64) -> Option<String> {
         let Expiry { subject, not_before, not_after } = self;
         let notice = NOTICE_MAX_SECONDS.min((not_after - not_before) / 4);

@@ -10,9 +10,9 @@ use rustls::sign::CertifiedKey;
 use std::sync::Arc;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
-/// Reads the key store; `None` if there is none. It takes the first certificate that has a private
-/// key and is valid today, so an old one may stay in the file beside its successor, and the
-/// certificates of a PEM file may have any order.
+/// Reads the key store; `None` if none is configured. Uses the first certificate that has a private
+/// key and is currently valid, so an old certificate may stay in the file next to its replacement,
+/// and the certificates of a PEM file may be in any order.
 pub(crate) fn read(
     options: &Options,
     provider: &CryptoProvider,

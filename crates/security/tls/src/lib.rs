@@ -1,12 +1,14 @@
-//! Makes TLS configurations of the key stores and settings that ZooKeeper takes.
+//! Builds TLS configurations from the key stores and settings that ZooKeeper accepts.
 //!
-//! [`Options`] says which files and rules count. [`Server::open`] and [`Client::open`] make of them
-//! what a connection needs, and take up changed files if they are told to. `Server::accept` and
-//! `Client::connect` work on any stream of tokio; other libraries get the bare configuration of
-//! rustls by `config`.
+//! [`Options`] specifies the files and verification rules. [`Server::open`] and [`Client::open`]
+//! load them, and optionally reload files that change. `Server::accept` and `Client::connect` work
+//! on any tokio stream. Other libraries can get the plain rustls configuration from `config`.
 //!
-//! Guarantee: neither an error nor a log line has a password in it, and a certificate that cannot
-//! be checked is refused.
+//! # Invariants
+//!
+//! - A certificate that cannot be verified is rejected.
+//! - No error or log line contains a password.
+//! - Revocation checks connect only to URLs in certificates that a trusted CA has signed.
 
 mod endpoint;
 mod error;
@@ -40,18 +42,18 @@ pub use tokio_rustls::{client, rustls, server};
 use std::io;
 use tokio::net::TcpStream;
 
-/// A TLS connection of either side over a stream of tokio.
+/// A client or server TLS connection over a tokio stream.
 pub use tokio_rustls::TlsStream as Stream;
 
-/// Whether a connection speaks TLS, by its first bytes: the head of a record of a handshake. Plain
-/// text of ZooKeeper begins with a length below 16 MiB, a four-letter word or a protocol's number.
+/// Whether the first bytes of a connection are the header of a TLS handshake record. ZooKeeper's
+/// plain-text protocols begin with a length below 16 MiB, a four-letter word or a protocol number.
 #[must_use]
 pub fn is_tls(first: &[u8]) -> bool {
     matches!(first, [HANDSHAKE] | [HANDSHAKE, 3, ..])
 }
 
-/// Waits for the first bytes of a connection, and tells whether it speaks TLS. They stay in the
-/// socket. The caller limits the time.
+/// Waits for the first bytes of a connection, and returns whether it uses TLS. The bytes remain in
+/// the socket. The caller must apply a timeout.
 ///
 /// # Errors
 /// If the socket fails.
@@ -61,5 +63,5 @@ pub async fn detect(stream: &TcpStream) -> io::Result<bool> {
     Ok(is_tls(&first[..count]))
 }
 
-/// The number of the kind of records that a handshake consists of.
+/// The content type of TLS handshake records.
 const HANDSHAKE: u8 = 22;

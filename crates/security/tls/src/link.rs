@@ -1,5 +1,5 @@
-//! A certificate and the authority that signed it: one step of the way from a trusted certificate
-//! down to that of the other side.
+//! A certificate and the CA that signed it: one step of the path from a trust anchor to the peer's
+//! certificate.
 
 use crate::path;
 use crate::purpose::Purpose;
@@ -10,7 +10,7 @@ use rustls::pki_types::{CertificateDer, TrustAnchor, UnixTime};
 use std::fmt;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
-/// A certificate whose signature by this issuer has been checked.
+/// A certificate whose signature by this issuer has been verified.
 #[derive(Clone, Debug)]
 pub(crate) struct Link {
     pub(crate) certificate: CertificateDer<'static>,
@@ -20,7 +20,7 @@ pub(crate) struct Link {
 }
 
 impl Link {
-    /// The issuer's name, as a whole element.
+    /// The issuer's name as a complete DER element.
     pub(crate) fn issuer_name(&self) -> der::Result<Vec<u8>> {
         AnyRef::new(Tag::Sequence, &self.issuer.subject)?.to_der()
     }
@@ -37,13 +37,13 @@ impl Link {
         signed.signature(&signed.data.to_der()?).verify(&self.issuer_public_key()?)
     }
 
-    /// Whether the issuer has signed this.
+    /// Whether the issuer made this signature.
     pub(crate) fn is_by_issuer(&self, signed: Signature<'_>) -> bool {
         self.issuer_public_key().is_ok_and(|key| signed.verify(&key).is_ok())
     }
 
-    /// Whether the holder of this certificate has signed this, and the issuer lets it sign OCSP
-    /// responses.
+    /// Whether the holder of the `delegate` certificate made this signature, and the issuer has
+    /// authorized it to sign OCSP responses.
     pub(crate) fn is_by_delegate(
         &self,
         delegate: &CertificateDer<'_>,
@@ -62,18 +62,18 @@ impl Link {
 }
 
 impl fmt::Display for Link {
-    /// As the operator knows the certificate.
+    /// Names the certificate by its subject, for the operator.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let subject = crate::subject(&self.certificate);
         write!(f, "the certificate {}", subject.unwrap_or_default())
     }
 }
 
-/// Something signed.
+/// A signature with the bytes that it covers.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Signature<'a> {
     pub(crate) text: &'a [u8],
-    /// The identifier of the algorithm, without the tag and the length around it.
+    /// The algorithm identifier, without its enclosing tag and length.
     pub(crate) algorithm: &'a [u8],
     pub(crate) signature: &'a [u8],
 }
@@ -84,20 +84,21 @@ impl Signature<'_> {
     }
 }
 
-/// What is signed, and by whom: certificates, revocation lists and answers of OCSP have this form.
+/// Data with its signature: the common structure of certificates, revocation lists and OCSP
+/// responses.
 #[derive(Debug, PartialEq, Eq, Sequence)]
 pub(crate) struct Signed<'a> {
-    /// It is signed in its encoded form.
+    /// The data. The signature covers its DER encoding.
     pub(crate) data: AnyRef<'a>,
     pub(crate) algorithm: AnyRef<'a>,
     pub(crate) signature: BitStringRef<'a>,
-    /// In answers of OCSP, certificates that lead from the signer to the issuer.
+    /// In OCSP responses, the certificates that lead from the signer to the issuer.
     #[asn1(context_specific = "0", tag_mode = "EXPLICIT", optional = "true")]
     pub(crate) certificates: Option<Vec<AnyRef<'a>>>,
 }
 
 impl<'a> Signed<'a> {
-    /// The signature under this text, which is the encoded `data`.
+    /// The signature over `text`, which is the encoded `data`.
     pub(crate) fn signature(&self, text: &'a [u8]) -> Signature<'a> {
         let (algorithm, signature) = (self.algorithm.value(), self.signature.raw_bytes());
         Signature { text, algorithm, signature }

@@ -1,24 +1,24 @@
-//! Whether a certificate belongs to a host, by ZooKeeper's rules.
+//! Host name verification by ZooKeeper's rules.
 //!
-//! If the certificate has alternative names of hosts or addresses, these count. Only otherwise the
-//! common name of its subject does, which is what `keytool` makes if it is not told more. A star in
-//! a name stands for a part of one label.
+//! If the certificate has DNS or IP subject alternative names, only these are used. Otherwise the
+//! subject's common name is used, which is all that `keytool` sets by default. A wildcard in a name
+//! matches part of a single label.
 
 use rustls::CertificateError;
 use std::net::{IpAddr, ToSocketAddrs};
 use x509_parser::prelude::{FromDer, GeneralName, X509Certificate};
 
-/// A host as a certificate may name it.
+/// A host, as a certificate may identify it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Host {
-    /// The address of its connection, if that is known.
+    /// The address of the host's connection, if known.
     pub(crate) address: Option<IpAddr>,
-    /// Its name, if it has one.
+    /// The host name, if there is one.
     pub(crate) name: Option<String>,
 }
 
 impl Host {
-    /// Checks a certificate that is trusted.
+    /// Checks that an already trusted certificate belongs to this host.
     pub(crate) fn check(&self, certificate: &[u8]) -> Result<(), CertificateError> {
         let parsed = X509Certificate::from_der(certificate);
         let (_, certificate) = parsed.map_err(|_| CertificateError::BadEncoding)?;
@@ -30,7 +30,7 @@ impl Host {
         Err(CertificateError::NotValidForName)
     }
 
-    /// As [`Host::check`], but the common name does not count.
+    /// Like [`Host::check`], but ignores the common name.
     pub(crate) fn check_alternative_names(
         &self,
         certificate: &[u8],
@@ -44,7 +44,7 @@ impl Host {
     }
 }
 
-/// The name of an address by the DNS, if that name leads back to the address.
+/// The reverse DNS name of an address, if that name resolves back to the address.
 pub(crate) async fn of_address(address: IpAddr) -> Option<String> {
     let look_up = move || {
         let name = dns_lookup::lookup_addr(&address).ok()?;
@@ -78,7 +78,7 @@ fn has_name(certificate: &X509Certificate<'_>, host: &str) -> bool {
     }
 }
 
-/// The alternative names, if there are any of hosts or addresses.
+/// The subject alternative names, if they include a DNS name or an IP address.
 fn alternatives<'a>(certificate: &'a X509Certificate<'_>) -> Option<&'a [GeneralName<'a>]> {
     let names = &certificate.subject_alternative_name().ok()??.value.general_names;
     let is_host = |name: &GeneralName<'_>| {
@@ -97,7 +97,7 @@ fn matches(pattern: &str, host: &str) -> bool {
     let host = host.strip_suffix('.').unwrap_or(&host);
     let Some((before, after)) = pattern.split_once('*') else { return pattern == host };
     let rest = host.strip_prefix(before).and_then(|rest| rest.strip_suffix(after));
-    // An address is never meant by a pattern.
+    // A wildcard never matches an IP address.
     rest.is_some_and(|rest| !rest.contains('.')) && host.parse::<IpAddr>().is_err()
 }
 

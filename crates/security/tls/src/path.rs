@@ -1,11 +1,13 @@
-//! Finds the path from a trusted CA to a certificate.
+//! Builds the certification path from a trusted CA to a certificate.
 //!
 //! `webpki` builds the path and checks dates, path lengths and name constraints. It follows the
-//! rules for public web servers, and so refuses much that private CAs issue and Java accepts:
-//! version 1, a peer with the CA flag, critical policies, and many signature algorithms. It has no
-//! switches for these. So it gets an *outline* of each certificate, with only the fields that it
-//! has to check. An outline's key and signature are indexes, by which [`Originals`] verifies the
-//! real signature of the real certificate. [`crate::purpose`] checks the extensions left out.
+//! rules for public web servers, and so rejects much that private CAs issue and Java accepts:
+//! version 1 certificates, a peer with the CA flag, critical policies, and many signature
+//! algorithms. It has no options to allow these.
+//!
+//! `webpki` is therefore given an *outline* of each certificate, with only the fields that it has
+//! to check. An outline's key and signature are indexes, which [`Originals`] uses to verify the
+//! real signature of the real certificate. [`crate::purpose`] checks the omitted extensions.
 
 use crate::link::{Link, PublicKey, Signed};
 use crate::purpose::{self, Misuse, Purpose};
@@ -42,15 +44,16 @@ pub(crate) fn find(
     Ok(links)
 }
 
-/// The real certificates, as a signature algorithm for their outlines.
+/// The real certificates, acting as the signature algorithm for their outlines.
 #[derive(Debug)]
 struct Originals<'a> {
-    /// The peer's own certificate comes first.
+    /// The peer's own certificate is first.
     chain: Vec<&'a CertificateDer<'a>>,
     outlines: Vec<CertificateDer<'static>>,
-    /// One for each certificate of the chain, and then the trusted CAs that any of these names.
+    /// One entry for each certificate of the chain, followed by the trusted CAs that any of them
+    /// names as its issuer.
     issuers: Vec<TrustAnchor<'a>>,
-    /// The first signature that was refused for its kind.
+    /// The first signature that was rejected because of its type.
     refusal: OnceLock<Misuse>,
 }
 
@@ -86,7 +89,7 @@ impl<'a> Originals<'a> {
             anchors.push(TrustAnchor { subject_public_key_info: key.into(), ..ca.clone() });
         }
         let own = EndEntityCert::try_from(&self.outlines[0])?;
-        // Outlines name no purposes, so any will do.
+        // Outlines have no extended key usage, so any usage is accepted.
         let (others, any) = (&self.outlines[1..], KeyUsage::client_auth());
         let path = own.verify_for_usage(&[self], &anchors, others, now, any, None, None)?;
         let index_of = |it: &webpki::Cert<'_>| self.outlines.iter().position(|o| *o == it.der());
@@ -140,7 +143,7 @@ impl SignatureVerificationAlgorithm for Originals<'_> {
     }
 }
 
-/// What `webpki` gets to see of the certificate at this index of the chain.
+/// Builds the outline that `webpki` sees for the certificate at this index of the chain.
 fn outline(fields: Fields<'_>, index: usize) -> der::Result<Vec<u8>> {
     let is_kept = |extension: &Extension<'_>| {
         let name = extension.name.value();
@@ -170,7 +173,8 @@ fn key_of(index: usize) -> der::Result<Vec<u8>> {
     Ok(AnyRef::from_der(&key)?.value().to_vec())
 }
 
-/// Where TLS has an alert for the cause, the error is the one that makes `rustls` send it.
+/// Converts a `webpki` error. If TLS has an alert for the cause, returns the error that makes
+/// `rustls` send that alert.
 #[expect(clippy::wildcard_enum_match_arm, reason = "the library's other errors are rare")]
 fn explain(error: webpki::Error, own: &[u8]) -> rustls::Error {
     let misuse = |reason: &str| Misuse::new(own, reason).into();
@@ -224,7 +228,7 @@ struct Fields<'a> {
 
 #[derive(Sequence)]
 struct Extension<'a> {
-    /// Not an `ObjectIdentifier`, which cannot hold the long ones that some CAs use.
+    /// Not an `ObjectIdentifier`, which cannot hold the long OIDs that some CAs use.
     name: AnyRef<'a>,
     is_critical: Option<bool>,
     value: &'a OctetStringRef,

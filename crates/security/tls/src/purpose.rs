@@ -1,5 +1,5 @@
-//! What a certificate may be used for, by its extensions: the rules of RFC 5280 and of the JDK's
-//! validator, apart from those that [`crate::path`] leaves to its library.
+//! Checks what a certificate's extensions allow it to be used for. These are the rules of RFC 5280
+//! and of the JDK's validator, except those that [`crate::path`] leaves to `webpki`.
 
 use crate::identity::parse;
 use rustls::{CertificateError, OtherError};
@@ -9,7 +9,7 @@ use x509_parser::prelude::{
     FromDer, ParsedExtension, PolicyConstraints, X509Certificate, X509Extension, X509Version,
 };
 
-/// What the holder of a certificate wants to be.
+/// The role in which a certificate is presented.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Purpose {
     Client,
@@ -17,7 +17,7 @@ pub(crate) enum Purpose {
     OcspResponder,
 }
 
-/// Why a certificate is refused, in words for the operator.
+/// Why a certificate is rejected, as a message for the operator.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("the certificate {subject} {reason}")]
 pub(crate) struct Misuse {
@@ -38,10 +38,10 @@ impl From<Misuse> for rustls::Error {
     }
 }
 
-/// Checks that a certificate may issue others.
+/// Checks that a certificate may issue other certificates.
 ///
-/// Deviation: the JDK lets a trusted certificate of version 1 issue. Such a certificate cannot say
-/// whether it is a CA, and `openssl x509 -req -signkey` makes them for clients too.
+/// Deviation: the JDK lets a trusted version 1 certificate act as an issuer. Such a certificate
+/// cannot state whether it is a CA, and `openssl x509 -req -signkey` creates them for clients too.
 pub(crate) fn check_issuer(certificate: &[u8]) -> Result<(), Misuse> {
     check(certificate, |parsed| {
         if parsed.version() != X509Version::V3 {
@@ -66,7 +66,8 @@ pub(crate) fn check_intermediate(certificate: &[u8], purpose: Purpose) -> Result
     check(certificate, |parsed| check_extensions(parsed, purpose))
 }
 
-/// Checks that a certificate may serve this purpose. Every supported cipher suite has it sign.
+/// Checks that a certificate may be used for this purpose. Every supported cipher suite needs a key
+/// that may sign.
 pub(crate) fn check_peer(certificate: &[u8], purpose: Purpose) -> Result<(), Misuse> {
     check(certificate, |parsed| {
         let usage = parsed.key_usage();
@@ -98,7 +99,7 @@ pub(crate) fn signs_lists(certificate: &[u8]) -> bool {
     })
 }
 
-/// The rules for every certificate below a trusted one.
+/// The rules for every certificate below a trust anchor.
 fn check_extensions(parsed: &X509Certificate<'_>, purpose: Purpose) -> Result<(), String> {
     let unknown = parsed.extensions().iter().find(|it| it.critical && !is_understood(it));
     if let Some(extension) = unknown {
@@ -121,7 +122,7 @@ fn check_extensions(parsed: &X509Certificate<'_>, purpose: Purpose) -> Result<()
     if is_allowed { Ok(()) } else { Err(refusal.to_owned()) }
 }
 
-/// Any policy is accepted, so the extensions about policies matter only if a CA requires one.
+/// Any policy is accepted, so policy extensions matter only if a CA requires an explicit policy.
 fn is_understood(extension: &X509Extension<'_>) -> bool {
     use ParsedExtension as Is;
     matches!(
@@ -140,7 +141,7 @@ fn is_understood(extension: &X509Extension<'_>) -> bool {
     )
 }
 
-/// Those of the `candidates` that a certificate of the `chain` names as its issuer.
+/// The `candidates` that a certificate in `chain` names as its issuer.
 pub(crate) fn named_issuers<'c>(
     chain: impl Iterator<Item = &'c [u8]>,
     candidates: impl Iterator<Item = &'c [u8]>,
@@ -156,7 +157,8 @@ pub(crate) fn has_name_constraints(certificate: &[u8]) -> bool {
         .is_ok_and(|(_, parsed)| !matches!(parsed.name_constraints(), Ok(None)))
 }
 
-/// Replaces the error of a handshake by its [`Misuse`], which the library shows in debug notation.
+/// Replaces a handshake error with the message of its [`Misuse`], which `rustls` would print in
+/// debug format.
 pub(crate) fn in_plain_words(error: io::Error) -> io::Error {
     match error.get_ref().and_then(|cause| cause.downcast_ref()) {
         Some(rustls::Error::InvalidCertificate(CertificateError::Other(OtherError(cause))))

@@ -1,8 +1,8 @@
-//! Takes up files that have changed on disk.
+//! Reloads files that have changed on disk.
 //!
-//! One thread for each endpoint looks at the files' times and sizes. That works in every file
-//! system, and with the links by which container platforms replace files. The thread ends once its
-//! endpoint is gone.
+//! One thread per endpoint polls the modification times and sizes of the files. That works on every
+//! file system, and with the symbolic links that container platforms use to replace files. The
+//! thread exits when its endpoint is dropped.
 
 use crate::error::Error;
 use crate::store;
@@ -14,7 +14,7 @@ use std::sync::{Arc, PoisonError, RwLock, Weak};
 use std::thread;
 use std::time::{Duration, Instant, SystemTime};
 
-/// A value that may be replaced while others use it.
+/// A value that can be replaced while other threads use it.
 #[derive(Debug)]
 pub(crate) struct Current<T>(RwLock<Arc<T>>);
 
@@ -28,17 +28,17 @@ impl<T> Current<T> {
     }
 }
 
-/// Logs what an operator must know about a value.
+/// A callback that logs warnings about a value for the operator.
 type Review<T> = fn(&Options, &T);
 
-/// Makes a value of the files, and again whenever these change, if the options ask for that. Each
-/// value is reviewed when it is made, and then once a day.
+/// Builds a value from the files, and rebuilds it whenever they change if reloading is enabled.
+/// `review` is called on each new value, and then once a day.
 pub(crate) fn open<T: Send + Sync + 'static>(
     options: &Options,
     make: fn(&Options) -> Result<T, Error>,
     review: Option<Review<T>>,
 ) -> Result<Arc<Current<T>>, Error> {
-    // Before the files are read, so that no change goes unnoticed.
+    // Take the stamps before reading the files, so that no change is missed.
     let seen = stamps(options);
     let current = Arc::new(Current(RwLock::new(Arc::new(make(options)?))));
     if options.reload || review.is_some() {
@@ -90,7 +90,7 @@ fn watch<T>(
     }
 }
 
-/// What shows that a file has changed.
+/// A file's modification time and size, used to detect changes.
 type Stamp = Result<(SystemTime, u64), io::ErrorKind>;
 
 fn stamps(options: &Options) -> Vec<Stamp> {
@@ -114,6 +114,6 @@ fn files(options: &Options) -> Vec<PathBuf> {
     stores.chain(revocation_lists.clone()).collect()
 }
 
-/// The time between two looks: short enough for an operator who waits, and free for the machine.
+/// The polling interval: short enough for a waiting operator, at negligible cost.
 const INTERVAL: Duration = Duration::from_secs(1);
 const REVIEW_INTERVAL: Duration = Duration::from_hours(24);

@@ -1,13 +1,13 @@
-//! Asks online whether a certificate is revoked, as Java does with `ocsp.enable` and with addresses
-//! of revocation lists in certificates.
+//! Online revocation checks, as Java performs them with `ocsp.enable` and with CRL distribution
+//! points.
 //!
-//! A handshake checks first that a certificate leads to a trusted one. Only then this module looks
-//! at the addresses that it names: each has been signed by an authority that is trusted, so nobody
-//! else can make a server connect to anything. It goes from the trusted authority downwards, and a
-//! responder (OCSP) counts before a list. Guarantee: a certificate of which nobody can tell whether
-//! it is revoked is refused.
+//! The handshake first verifies that a certificate chains to a trusted CA. Only then does this
+//! module use the URLs in the certificate. Each URL has thus been signed by a trusted CA, so an
+//! attacker cannot make a server connect to arbitrary addresses. Checks proceed from the trusted CA
+//! downwards, and OCSP takes precedence over CRLs. A certificate whose revocation status cannot be
+//! determined is rejected.
 //!
-//! One thread of its own does the talking. Handshakes wait for it without holding anything.
+//! A dedicated thread does the network I/O. Handshakes wait for it without holding any lock.
 
 mod answers;
 mod http;
@@ -35,7 +35,7 @@ pub(crate) use lists::judge_by_all;
 pub use lists::revocation_list;
 pub use message::ocsp_statuses;
 
-/// Whom to ask whether a certificate is revoked, and what they have said.
+/// The sources of revocation status, and a cache of their results.
 #[derive(Debug)]
 pub(crate) struct Revocation {
     trusted: Arc<RootCertStore>,
@@ -43,36 +43,36 @@ pub(crate) struct Revocation {
     sources: Arc<Sources>,
     verdicts: Answers<Verdict>,
     handle: Handle,
-    /// `None` only while it is dropped.
+    /// `None` only during drop.
     thread: Option<Runtime>,
 }
 
-/// Where verdicts come from.
+/// The sources of revocation status.
 #[derive(Debug)]
 struct Sources {
     asks_responders: bool,
-    /// Those of a file; without one they are downloaded.
+    /// The CRLs from a file. If there is no file, CRLs are downloaded.
     lists: Option<Vec<CertificateRevocationListDer<'static>>>,
     downloads: Answers<Result<Arc<Vec<u8>>, String>>,
 }
 
-/// What is known of a certificate.
+/// The revocation status of a certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Verdict {
     Good,
-    /// Since when, and why if that is known.
+    /// Revoked, with the time and, if known, the reason.
     Revoked(String),
-    /// Why nobody can tell.
+    /// The status cannot be determined, for this reason.
     Unknown(String),
 }
 
-/// Why a certificate is refused, in words for the operator.
+/// Why a certificate is rejected, as a message for the operator.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 struct Refusal(String);
 
 impl Revocation {
-    /// Starts the thread that asks.
+    /// Starts the thread that performs the queries.
     pub(crate) fn start(
         trusted: Arc<RootCertStore>,
         provider: Arc<CryptoProvider>,
@@ -97,10 +97,12 @@ impl Revocation {
         })
     }
 
-    /// Checks a certificate, which comes first, and those that lead from it to a trusted one.
+    /// Checks the revocation status of a peer's certificate (the first element of `chain`) and of
+    /// the certificates between it and a trusted CA.
     ///
     /// # Errors
-    /// If one of them is revoked, or nobody can tell. The error says which, and why.
+    /// If one of them is revoked or has an unknown status. The error names the certificate and the
+    /// reason.
     pub(crate) async fn check(
         &self,
         chain: (&CertificateDer<'_>, &[CertificateDer<'_>]),
@@ -143,13 +145,13 @@ impl Revocation {
 
 impl Drop for Revocation {
     fn drop(&mut self) {
-        // It may be dropped where waiting is forbidden.
+        // The drop may happen in a context where blocking is forbidden.
         self.thread.take().into_iter().for_each(Runtime::shutdown_background);
     }
 }
 
 impl Sources {
-    /// Asks the responder, and takes the lists if it cannot tell.
+    /// Queries the OCSP responder, and falls back to CRLs if it cannot give the status.
     async fn ask(&self, question: &Question, link: &Link, thread: &Handle) -> Answer<Verdict> {
         let mut causes = Vec::new();
         if self.asks_responders {
@@ -199,7 +201,7 @@ impl Sources {
         Err(cause.unwrap_or_else(|| "it names no revocation list".to_owned()))
     }
 
-    /// The list at an address. It is kept for a while, for all certificates that name it.
+    /// Downloads the CRL at a URL. It is cached for all certificates that name that URL.
     async fn download(&self, address: &str, thread: &Handle) -> Result<Arc<Vec<u8>>, String> {
         let text = address.to_owned();
         let ask = async move {
@@ -227,7 +229,7 @@ async fn fetch(
     }
 }
 
-/// The address, if a certificate names something by one.
+/// The URI, if the name is one.
 fn uri<'a>(name: &GeneralName<'a>) -> Option<&'a str> {
     if let GeneralName::URI(address) = name { Some(address) } else { None }
 }
@@ -236,29 +238,31 @@ fn refusal(cause: String) -> io::Error {
     io::Error::new(io::ErrorKind::PermissionDenied, Refusal(cause))
 }
 
-/// How long a handshake waits for all answers. Members give up a connection after 5 seconds, and a
-/// cause in the log is worth more than that.
+/// How long a handshake waits for all revocation checks. Members abandon a connection after 5
+/// seconds, and failing earlier puts the actual cause in the log.
 const PATIENCE: Duration = Duration::from_secs(4);
-/// How long a responder may take.
+/// The timeout for an OCSP request.
 const ANSWER_MAX: Duration = Duration::from_secs(3);
-/// Answers have less than 4 KiB, with the certificates of their signers.
+/// The size limit of an OCSP response. Real responses have less than 4 KiB, including signer
+/// certificates.
 const ANSWER_SIZE_MAX: usize = 64 << 10;
-/// How long a list may take. If it comes too late for one handshake, it is there for the next.
+/// The timeout for a CRL download. A CRL that arrives too late for one handshake is cached for the
+/// next.
 const LIST_MAX: Duration = Duration::from_secs(30);
-/// The longest list: half a million certificates.
+/// The size limit of a CRL, enough for half a million certificates.
 const LIST_SIZE_MAX: usize = 16 << 20;
-/// How long a list and what it says are remembered, in seconds.
+/// How long a CRL and the results from it are cached, in seconds.
 const LIST_KEPT: u64 = 600;
-/// How many lists are kept.
+/// The maximum number of cached CRLs.
 const LISTS_MAX: usize = 8;
-/// How many verdicts are remembered. Each takes less than a kilobyte.
+/// The maximum number of cached results. Each takes less than a kilobyte.
 const VERDICTS_MAX: usize = 16 << 10;
-/// How many names may be looked up at a time, each by a thread.
+/// The maximum number of concurrent DNS lookups, each of which uses a thread.
 const LOOKUPS_MAX: usize = 4;
-/// How long something counts that may change at any time, in seconds: a failure, or an answer
-/// without an end. A crowd that comes together still asks once.
+/// How long to cache a result that may change at any time, in seconds: a failure, or a response
+/// without an expiry time. A burst of connections still causes only one query.
 const BRIEFLY: u64 = 1;
-/// By how many seconds clocks may differ, as in Java.
+/// The allowed clock skew in seconds, as in Java.
 const SKEW: u64 = 15 * 60;
 const NOBODY: &str = "nobody asks any more, for this server ends";
 const TOO_LATE: &str = "nobody has said in time whether its certificate is revoked";

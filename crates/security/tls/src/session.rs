@@ -1,30 +1,31 @@
-//! An established TLS connection without its socket, for hosts that read and write themselves.
+//! An established TLS connection without its socket, for callers that do their own I/O.
 //!
-//! Several threads may share a [`Session`] behind a lock: it never waits. Guarantee: what
-//! [`Session::write`] takes is sent in its order, and before anything that comes later.
+//! A [`Session`] never blocks, so several threads can share it under a lock. Bytes that
+//! [`Session::write`] accepts are sent in order, before the bytes of any later call.
 
 use rustls::Connection;
 use std::io::{self, IoSlice, Read, Write};
 use tokio::net::TcpStream;
 
-/// The cipher of both directions, and the bytes on their way through it.
+/// The cipher state of both directions, and the buffered bytes.
 #[derive(Debug)]
 pub struct Session {
     connection: Connection,
 }
 
 impl Session {
-    /// Goes on with a connection whose handshake is over.
+    /// Wraps a connection whose handshake is complete.
     #[must_use]
     pub fn new(connection: Connection) -> Session {
         Session { connection }
     }
 
-    /// Encrypts as much as the socket is likely to take, and writes it. Returns how many plain bytes
-    /// were taken: all of them are sent, the last perhaps by a later [`Session::flush`].
+    /// Encrypts as much as the socket is likely to accept, and writes it. Returns the number of
+    /// plaintext bytes accepted. All of them will be sent, the last ones possibly by a later
+    /// [`Session::flush`].
     ///
     /// # Errors
-    /// `WouldBlock` if nothing was taken, and the errors of the socket.
+    /// `WouldBlock` if nothing was accepted, and the errors of the socket.
     pub fn write(&mut self, slices: &[IoSlice<'_>], socket: &mut impl Write) -> io::Result<usize> {
         self.flush(socket)?;
         let taken = self.connection.writer().write_vectored(slices)?;
@@ -34,16 +35,16 @@ impl Session {
         }
     }
 
-    /// Whether encrypted bytes wait for the socket.
+    /// Whether encrypted bytes are waiting to be written.
     #[must_use]
     pub fn wants_flush(&self) -> bool {
         self.connection.wants_write()
     }
 
-    /// Writes what is encrypted.
+    /// Writes the buffered encrypted bytes.
     ///
     /// # Errors
-    /// `WouldBlock` if some of it is left, and the errors of the socket.
+    /// `WouldBlock` if some bytes remain, and the errors of the socket.
     pub fn flush(&mut self, socket: &mut impl Write) -> io::Result<()> {
         while self.connection.wants_write() {
             if self.connection.write_tls(socket)? == 0 {
@@ -53,11 +54,13 @@ impl Session {
         Ok(())
     }
 
-    /// Decrypts what the socket has given, and appends it to `plain`. Returns whether the other side
-    /// has ended its stream. Without bytes it yields what came together with the handshake.
+    /// Decrypts bytes received from the socket, and appends the result to `plain`. Returns whether
+    /// the peer has closed its stream. With empty input, it yields the data that arrived together
+    /// with the handshake.
     ///
     /// # Errors
-    /// If the bytes are not what the other side has sent. [`Session::flush`] then tells it.
+    /// If the bytes are corrupt or were tampered with. [`Session::flush`] then sends an alert to
+    /// the peer.
     pub fn read(&mut self, mut bytes: &[u8], plain: &mut Vec<u8>) -> io::Result<bool> {
         loop {
             if !bytes.is_empty() {
@@ -74,13 +77,13 @@ impl Session {
         }
     }
 
-    /// Says that nothing more will be sent. [`Session::flush`] writes it.
+    /// Queues a `close_notify` alert, which [`Session::flush`] writes.
     pub fn close(&mut self) {
         self.connection.send_close_notify();
     }
 }
 
-/// A socket that is written to without waiting, for a cipher that has bytes for it.
+/// A non-blocking [`Write`] adapter for a socket, to which a session writes its encrypted bytes.
 #[derive(Debug)]
 pub struct Now<'a>(pub &'a TcpStream);
 
@@ -105,7 +108,7 @@ mod tests {
     use proptest::prelude::{any, prop, proptest};
     use std::io::{self, IoSlice, Write};
 
-    /// A socket that takes at most so many bytes before it is full.
+    /// A socket that accepts at most `room` bytes before it is full.
     struct Socket {
         taken: Vec<u8>,
         room: usize,

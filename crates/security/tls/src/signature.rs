@@ -12,7 +12,7 @@ use ring::signature::{self as by_ring, UnparsedPublicKey, VerificationAlgorithm}
 use rustls::SignatureScheme;
 use sha2::{Sha256, Sha384, Sha512};
 
-/// Why a signature does not count.
+/// Why a signature is rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Refusal {
     #[error("a signature that is not valid")]
@@ -122,7 +122,8 @@ impl<'a> Key<'a> {
             ($curve:ident, $bytes:literal) => {{
                 let key = $curve::ecdsa::VerifyingKey::from_sec1_bytes(self.bits).ok()?;
                 let signature = $curve::ecdsa::Signature::from_der(signature).ok()?;
-                // The library refuses a digest that is much shorter than the curve's order.
+                // The library rejects a digest that is much shorter than the curve's order, so pad
+                // it.
                 let zeros = vec![0; usize::saturating_sub($bytes, digest.len())];
                 key.verify_prehash(&[&zeros, digest].concat(), &signature).ok()
             }};
@@ -194,7 +195,7 @@ fn in_ring(key: KeyKind, method: Method) -> Option<&'static dyn VerificationAlgo
     })
 }
 
-/// The dotted name and the parameters in the content of an `AlgorithmIdentifier`.
+/// The dotted OID and the parameters in the content of an `AlgorithmIdentifier`.
 fn identifier(der: &[u8]) -> der::Result<(String, Option<AnyRef<'_>>)> {
     let mut reader = SliceReader::new(der)?;
     let name: ObjectIdentifier = reader.decode()?;
@@ -224,7 +225,8 @@ fn check_size(key: &RsaKey<'_>) -> Result<(), Refusal> {
     }
 }
 
-/// The mask is taken to use the same hash. With another one the signature is not valid.
+/// Assumes that the mask generation function uses the same hash. Otherwise the signature fails to
+/// verify.
 fn pss(parameters: PssParameters<'_>) -> Result<Method, Refusal> {
     let name = parameters.hash.map(|hash| identifier(hash.value())).transpose()?;
     let hash = match name.as_ref().map(|(name, _)| name.as_str()) {
@@ -269,7 +271,7 @@ struct PssParameters<'a> {
     trailer: Option<u8>,
 }
 
-/// The signature schemes of handshakes, the preferred ones first (RFC 8446, 4.2.3).
+/// The handshake signature schemes, in order of preference (RFC 8446, 4.2.3).
 pub(crate) const SCHEMES: [(SignatureScheme, KeyKind, Method); 13] = [
     (SignatureScheme::ECDSA_NISTP256_SHA256, KeyKind::P256, Method::Ecdsa(Hash::Sha256)),
     (SignatureScheme::ECDSA_NISTP384_SHA384, KeyKind::P384, Method::Ecdsa(Hash::Sha384)),

@@ -1,4 +1,4 @@
-//! Makes a key that signs handshakes from a private key and its certificate.
+//! Builds the key that signs handshakes from a private key and its certificate.
 
 use crate::signature::{Key, KeyKind, Refusal, SCHEMES};
 use p521::ecdsa::signature::Signer as _;
@@ -11,10 +11,10 @@ use std::sync::Arc;
 use x509_parser::asn1_rs::{Any, OctetString, Sequence};
 use x509_parser::prelude::{FromDer, X509Certificate};
 
-/// Loads a private key, and proves by a signature that it is the certificate's.
+/// Loads a private key, and verifies with a test signature that it matches the certificate.
 ///
 /// # Errors
-/// The cause, as the end of a sentence about the key store.
+/// The cause, worded as the end of a sentence about the key store.
 pub(crate) fn load(
     private: &PrivateKeyDer<'static>,
     certificate: &[u8],
@@ -52,7 +52,7 @@ fn belongs_to(signer: &dyn SigningKey, key: &Key<'_>) -> bool {
     })
 }
 
-/// A key on the curve that `ring` lacks.
+/// A P-521 key, which `ring` does not support.
 #[derive(Clone, Debug)]
 struct P521(p521::ecdsa::SigningKey);
 
@@ -86,7 +86,7 @@ impl Signer for P521 {
     }
 }
 
-/// A key of the type RSA-PSS. It signs as an RSA key does, but TLS gives its scheme another number.
+/// An RSA-PSS key. It signs like an RSA key, but TLS assigns different numbers to its schemes.
 #[derive(Debug)]
 struct Pss(Arc<dyn SigningKey>);
 
@@ -122,8 +122,8 @@ fn as_pkcs1(private: &PrivateKeyDer<'_>) -> Option<PrivateKeyDer<'static>> {
     Some(PrivatePkcs1KeyDer::from(info.private_key.as_bytes().to_vec()).into())
 }
 
-/// Rewrites an EC key (RFC 5915 in PKCS#8) with this public half; `None` if it is no such key.
-/// Java writes EC keys without it, and `ring` requires it.
+/// Rewrites an EC private key (RFC 5915 in PKCS#8) to include this public key; `None` if it is not
+/// an EC key. Java omits the public key, and `ring` requires it.
 fn with_public_half(pkcs8: &[u8], public: &[u8]) -> Option<Vec<u8>> {
     let (_, info) = Sequence::from_der(pkcs8).ok()?;
     let (after_version, _) = Any::from_der(&info.content).ok()?;
@@ -140,7 +140,7 @@ fn with_public_half(pkcs8: &[u8], public: &[u8]) -> Option<Vec<u8>> {
     Some(element(SEQUENCE, &[&[INTEGER, 1, 0], algorithm, &element(OCTET_STRING, &[&key])]))
 }
 
-/// One element of DER, of less than 64 KiB.
+/// Encodes one DER element of less than 64 KiB.
 pub(crate) fn element(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
     let content = parts.concat();
     let length = content.len().to_be_bytes();
@@ -156,7 +156,7 @@ const INTEGER: u8 = 0x02;
 const BIT_STRING: u8 = 0x03;
 const OCTET_STRING: u8 = 0x04;
 const SEQUENCE: u8 = 0x30;
-/// The public half, the second optional field of an EC key.
+/// The tag of the public key, the second optional field of an EC private key.
 const PUBLIC_KEY: u8 = 0xA1;
 /// The largest RSA key with which `ring` signs.
 const RSA_BITS_MAX: usize = 4096;

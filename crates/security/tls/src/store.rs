@@ -1,7 +1,7 @@
-//! Reads key stores and trust stores of every format into one form.
+//! Reads key stores and trust stores of every format into a common representation.
 //!
-//! Guarantee: a file is read whole and with a limit, its password is checked where the format has
-//! one, and an error names the file and the cause.
+//! A file is read completely, subject to a size limit. Its password is verified if the format has
+//! one. Errors name the file and the cause.
 
 mod jks;
 mod pem;
@@ -16,7 +16,7 @@ use std::path::{Path, PathBuf};
 
 pub use pem::pem_blocks;
 
-/// What a store has in it.
+/// The contents of a store.
 #[derive(Debug, Default)]
 pub(crate) struct Contents {
     /// The private keys with their certificates.
@@ -25,7 +25,7 @@ pub(crate) struct Contents {
     pub(crate) trusted: Vec<CertificateDer<'static>>,
 }
 
-/// A private key, and its certificate followed by those that lead to an authority.
+/// A private key, with its certificate followed by the chain to a CA.
 #[derive(Debug)]
 pub(crate) struct KeyEntry {
     pub(crate) key: PrivateKeyDer<'static>,
@@ -53,7 +53,7 @@ pub(crate) fn read(store: &Store) -> Result<Contents, Error> {
     let password = password(&store.password)?;
     let contents = match format {
         Format::Pem => pem::read(&bytes, &password),
-        // Java tells these two by the first bytes, whatever the name says.
+        // Like Java, distinguish JKS from PKCS#12 by the first bytes, regardless of the file name.
         Format::Jks | Format::Pkcs12 | Format::Bcfks if jks::is_jks(&bytes) => {
             jks::read(&bytes, &password)
         }
@@ -62,7 +62,8 @@ pub(crate) fn read(store: &Store) -> Result<Contents, Error> {
     contents.map_err(|cause| Error::file(path, cause))
 }
 
-/// The files of a store, at least one. A location that is no file may list several, with commas.
+/// The files of a store; never empty. A location that is not an existing file may be a
+/// comma-separated list of files.
 pub(crate) fn files(location: &Path) -> Vec<PathBuf> {
     match location.to_str().filter(|_| !location.exists()) {
         Some(list) => list.split(',').map(|file| file.trim().into()).collect(),
@@ -70,11 +71,11 @@ pub(crate) fn files(location: &Path) -> Vec<PathBuf> {
     }
 }
 
-/// Reads a JKS file without the digest at its end, which a fuzzer could not make, and returns how
-/// many keys and certificates it has.
+/// Parses a JKS file without its trailing digest, which a fuzzer could not produce, and returns the
+/// number of keys and certificates.
 ///
 /// # Errors
-/// If the file is damaged, or the password is wrong.
+/// If the file is corrupt, or the password is wrong.
 pub fn jks_entries(body: &[u8], password: &str) -> Result<usize, String> {
     let Contents { keys, trusted } = jks::read_body(body, &jks::utf_16(password))?;
     Ok(keys.len() + trusted.len())
@@ -114,7 +115,7 @@ fn password(password: &Password) -> Result<String, Error> {
     }
 }
 
-/// The largest file that is read: a hundred times what the authorities of all browsers take.
+/// The file size limit: a hundred times the size of the CA certificates of all browsers.
 const FILE_SIZE_MAX: u64 = 16 << 20;
 const EXTENSION_UNKNOWN: &str = "the extension does not say the format: name the file .jks, .p12 or .pem, or set its type to \
      JKS, PKCS12 or PEM";

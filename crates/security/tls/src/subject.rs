@@ -1,13 +1,14 @@
-//! The name by which ZooKeeper knows the owner of a certificate: its subject, as Java writes it.
+//! The name by which ZooKeeper identifies the owner of a certificate: its subject, formatted as in
+//! Java.
 //!
-//! Access lists hold these names, and compare them as text. So every character counts: the form is
-//! that of RFC 2253, in which only a few attributes have names and all others are in hex.
+//! ACLs contain these names and compare them as text, so the format must match exactly. It is that
+//! of RFC 2253, in which only a few attributes have keywords and all others are written in hex.
 
 use rustls::pki_types::CertificateDer;
 use x509_parser::prelude::{AttributeTypeAndValue, FromDer, X509Certificate, X509Name};
 
-/// The subject of a certificate in Java's form, as `CN=client,O=Example`; `None` if it cannot be
-/// read.
+/// The subject of a certificate in Java's format, such as `CN=client,O=Example`; `None` if it
+/// cannot be parsed.
 #[must_use]
 pub fn subject(certificate: &CertificateDer<'_>) -> Option<String> {
     let (_, certificate) = X509Certificate::from_der(certificate).ok()?;
@@ -67,7 +68,7 @@ const KEYWORDS: [(&str, &str); 9] = [
     ("0.9.2342.19200300.100.1.1", "UID"),
     ("0.9.2342.19200300.100.1.25", "DC"),
 ];
-/// The numbers of ASN.1's text types that Java takes for text: UTF8String, PrintableString,
+/// The tags of the ASN.1 string types that Java formats as text: UTF8String, PrintableString,
 /// T61String, IA5String, GeneralString, BMPString and UniversalString.
 const TEXTS: [u32; 7] = [12, 19, 20, 22, 27, 30, 28];
 
@@ -76,7 +77,7 @@ mod tests {
     use super::shown;
     use x509_parser::prelude::{FromDer, X509Name};
 
-    /// What `new X500Principal(bytes).getName()` of Java 17 gives.
+    /// The expected values are from `new X500Principal(bytes).getName()` in Java 17.
     #[test]
     fn names_are_written_as_java_does() {
         for (hex, expected) in [

@@ -1,9 +1,9 @@
-//! Which certificates are trusted, by a trust store.
+//! Verifies certificates against a trust store.
 //!
-//! A certificate is trusted if the store has it, or has a CA that it leads to. The first rule is
-//! Java's: many operators put the certificates of all servers into one trust store and have no CA.
-//! As in Java, neither its dates nor a revocation ends the trust in a stored certificate. One that
-//! is no CA vouches only for itself.
+//! A certificate is trusted if the store contains it, or contains a CA that it chains to. The first
+//! rule is Java's: many operators put the certificates of all servers into one trust store and have
+//! no CA. As in Java, a certificate in the store remains trusted even if it is expired or revoked.
+//! A stored certificate that is not a CA cannot vouch for other certificates.
 
 use crate::error::Error;
 use crate::link::Link;
@@ -31,13 +31,14 @@ use x509_parser::prelude::{FromDer, X509Certificate};
 #[derive(Debug)]
 pub(crate) struct Trust {
     pub(crate) certificates: Vec<CertificateDer<'static>>,
-    /// The subjects of all of them. Java's clients choose their certificate by this list.
+    /// The subjects of all stored certificates. Java clients choose their certificate from this
+    /// list.
     subjects: Vec<DistinguishedName>,
-    /// Those that may issue certificates.
+    /// The stored certificates that may issue other certificates.
     roots: Arc<RootCertStore>,
-    /// Those that are checked in the handshake.
+    /// The CRLs that are checked during the handshake.
     lists: Vec<CertificateRevocationListDer<'static>>,
-    /// `None` if nobody is asked online.
+    /// `None` if online revocation checks are disabled.
     revocation: Option<Revocation>,
     warned_of_issuer: Once,
 }
@@ -50,7 +51,7 @@ impl Trust {
     ) -> Result<Option<Arc<Trust>>, Error> {
         let Some(store) = &options.trust_store else { return Ok(None) };
         let certificates = store::read(store)?.trusted;
-        // One that cannot be read is not trusted, which harms nobody else.
+        // A certificate that cannot be parsed is skipped, without affecting the others.
         let [mut all, mut roots] = [(); 2].map(|()| RootCertStore::empty());
         all.add_parsable_certificates(certificates.iter().cloned());
         if all.is_empty() {
@@ -76,7 +77,7 @@ impl Trust {
         })))
     }
 
-    /// Checks the certificate of a peer, and with `host` its name.
+    /// Verifies the certificate of a peer, and its host name if `host` is given.
     fn check(
         &self,
         (own, others): (&CertificateDer<'_>, &[CertificateDer<'_>]),
@@ -94,13 +95,13 @@ impl Trust {
         };
         let path = path::find((own, others), &self.roots.roots, purpose, now);
         if matches!(path, Err(rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer))) {
-            // Only to name the cause.
+            // Only to produce a more specific error.
             issuers().try_for_each(|issuer| purpose::check_intermediate(issuer, purpose))?;
         }
         path?.iter().try_for_each(|link| self.check_lists(link, now))?;
         match host {
             None => Ok(()),
-            // The library applies name constraints to alternative names only.
+            // `webpki` applies name constraints only to subject alternative names.
             Some(host) if issuers().any(purpose::has_name_constraints) => {
                 Ok(host.check_alternative_names(own)?)
             }
@@ -108,7 +109,8 @@ impl Trust {
         }
     }
 
-    /// `openssl req -x509` marks every self-signed certificate as a CA, unless it is told otherwise.
+    /// Warns once if a peer's stored certificate is a CA. By default, `openssl req -x509` marks
+    /// every self-signed certificate as a CA.
     fn warn_of_issuer(&self, peer: &CertificateDer<'_>) {
         if !self.warned_of_issuer.is_completed() && purpose::check_issuer(peer).is_ok() {
             let subject = crate::subject(peer).unwrap_or_default();
@@ -129,11 +131,12 @@ impl Trust {
         }
     }
 
-    /// Asks whether the other side's certificates are revoked, if it has shown any and the options
-    /// want it. The handshake must be over: it has found them trusted.
+    /// Checks the peer's certificates for revocation online, if it presented any and online checks
+    /// are enabled. The handshake must be complete, so that the certificates are known to be
+    /// trusted.
     ///
     /// # Errors
-    /// If one is revoked, or nobody can tell.
+    /// If a certificate is revoked, or its status cannot be determined.
     pub(crate) async fn ask(
         &self,
         shown: Option<&[CertificateDer<'static>]>,
@@ -148,7 +151,7 @@ impl Trust {
     }
 }
 
-/// Checks that the peer has the key of its certificate.
+/// Verifies that the peer holds the private key of its certificate.
 fn verify_handshake(
     version: ProtocolVersion,
     message: &[u8],
@@ -176,8 +179,9 @@ fn verify_handshake(
     Ok(HandshakeSignatureValid::assertion())
 }
 
-/// Java presents a certificate only if the list also has the algorithm with which its CA signed it.
-/// So the list ends with SHA-1, although no handshake may be signed with it.
+/// The signature schemes offered to the peer. Java presents a certificate only if this list
+/// includes the algorithm with which its CA signed it. The list therefore ends with SHA-1, although
+/// no handshake may be signed with it.
 fn offered_schemes() -> Vec<SignatureScheme> {
     let of_certificates = [SignatureScheme::ECDSA_SHA1_Legacy, SignatureScheme::RSA_PKCS1_SHA1];
     SCHEMES.iter().map(|(scheme, ..)| *scheme).chain(of_certificates).collect()
@@ -216,7 +220,7 @@ fn revocation_lists(path: &Path) -> Result<Vec<CertificateRevocationListDer<'sta
 pub(crate) struct Clients {
     pub(crate) trust: Arc<Trust>,
     pub(crate) is_mandatory: bool,
-    /// The client's own address and name, if its certificate must have one of them.
+    /// The client's address and name, if its certificate must contain one of them.
     pub(crate) host: Option<Host>,
 }
 
@@ -270,9 +274,9 @@ impl ClientCertVerifier for Clients {
 #[derive(Debug)]
 pub(crate) struct Servers {
     pub(crate) trust: Arc<Trust>,
-    /// Whether the certificate must have the name that was connected to.
+    /// Whether the certificate must contain the name that the client connected to.
     pub(crate) checks_name: bool,
-    /// What the server is known as, if that is more than the name that was connected to.
+    /// The server's name and address, if more is known than the name that the client connected to.
     pub(crate) known_as: Option<Host>,
 }
 

@@ -1,7 +1,7 @@
-//! Hosts and ports as texts of the ensemble write them.
+//! Hosts and ports as they are written in ensemble configurations.
 //!
-//! Hosts stay text: nothing here asks a name service. IPv6 addresses are written without brackets
-//! in memory and in ZooKeeper's long form, so that equal addresses have equal texts.
+//! Hosts are kept as text and never resolved here. IPv6 addresses are stored without brackets and
+//! in ZooKeeper's long form, so that equal addresses have equal text.
 
 use std::fmt;
 use std::net::{IpAddr, Ipv6Addr};
@@ -16,28 +16,28 @@ pub struct Address {
 }
 
 impl Address {
-    /// The host that stands for all addresses of a machine.
+    /// The wildcard host, which means all addresses of a machine.
     pub const ANY_HOST: &str = "0.0.0.0";
 
-    /// An address; brackets around the host are taken off, and IPv6 is written in full.
+    /// Creates an address. Removes brackets around the host and expands IPv6 to the long form.
     #[must_use]
     pub fn new(host: &str, port: u16) -> Address {
         Address { host: plain_host(host), port }
     }
 
-    /// Whether the host stands for all addresses of a machine.
+    /// Whether the host is a wildcard address.
     #[must_use]
     pub fn is_wildcard(&self) -> bool {
         self.ip().is_some_and(|ip| ip.is_unspecified())
     }
 
-    /// Whether the host is `localhost` or an address of the machine's inner network.
+    /// Whether the host is `localhost` or a loopback address.
     #[must_use]
     pub fn is_loopback(&self) -> bool {
         self.host.eq_ignore_ascii_case("localhost") || self.ip().is_some_and(|ip| ip.is_loopback())
     }
 
-    /// Whether both say the same; the case of names makes no difference.
+    /// Whether both addresses are equal, ignoring the case of host names.
     #[must_use]
     pub fn is_same(&self, other: &Address) -> bool {
         self.port == other.port && self.host.eq_ignore_ascii_case(&other.host)
@@ -55,7 +55,7 @@ impl fmt::Display for Address {
     }
 }
 
-/// A host in a text in which colons separate.
+/// Formats a host for colon-separated text, with brackets around IPv6.
 pub(super) struct Bracketed<'a>(pub(super) &'a str);
 
 impl fmt::Display for Bracketed<'_> {
@@ -64,7 +64,7 @@ impl fmt::Display for Bracketed<'_> {
     }
 }
 
-/// Splits `host:rest`; brackets around the host are taken off. `None` if there is no rest, or a
+/// Splits `host:rest` and removes brackets around the host. `None` if there is no rest, or a
 /// bracket is not closed before a colon.
 pub(super) fn split_host(text: &str) -> Option<(&str, &str)> {
     match text.strip_prefix('[') {
@@ -73,7 +73,7 @@ pub(super) fn split_host(text: &str) -> Option<(&str, &str)> {
     }
 }
 
-/// A host that may stand in a text: neither empty nor with blanks or stray brackets.
+/// Creates an address if the host is valid: not empty, and without whitespace or stray brackets.
 pub(super) fn parse_address(host: &str, port: u16) -> Option<Address> {
     let address = Address::new(host, port);
     let is_stray = |c: char| c.is_whitespace() || c == '[' || c == ']';
@@ -81,7 +81,8 @@ pub(super) fn parse_address(host: &str, port: u16) -> Option<Address> {
     if is_host { Some(address) } else { None }
 }
 
-/// The host without brackets; IPv6 in full, but for the part of it that is IPv4.
+/// The host without brackets. IPv6 is expanded to the long form, except that IPv4-mapped addresses
+/// become IPv4.
 fn plain_host(host: &str) -> String {
     let host = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
     let Ok(ip) = host.parse::<Ipv6Addr>() else { return host.to_owned() };

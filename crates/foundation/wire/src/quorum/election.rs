@@ -1,17 +1,17 @@
-//! What runs over election links: an opening, and then notifications.
+//! The protocol on election connections: an opening message, and then notifications.
 //!
-//! The side that connects says who it is and where it can be called back; there is no answer.
-//! Then both sides send messages: a length, and a notification of the sender's vote.
+//! The connecting side sends its id and its election addresses, and gets no response. Then both
+//! sides send messages, each a length followed by a notification with the sender's vote.
 //! Source: ZooKeeper's `QuorumCnxManager` and `FastLeaderElection`.
 
 use super::address::{self, Address, split_host};
 use super::packet::put_sized;
 use jute::{Encode, Error, Reader, Writer, put_int, put_long, put_string};
 
-/// Longest text of addresses in an opening, in bytes.
+/// The maximum size of the address list in an opening, in bytes.
 pub const ADDRESSES_SIZE_MAX: usize = 2048;
 
-/// Longest message on an election link in bytes, without its length.
+/// The maximum size of a message on an election connection in bytes, excluding the length prefix.
 pub const MESSAGE_SIZE_MAX: usize = 512 << 10;
 
 /// The version of notifications that carry a configuration.
@@ -36,7 +36,7 @@ impl OpeningForm {
 /// Why the first message on an election connection is refused.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum OpeningError {
-    /// It opens with neither an id nor a known version.
+    /// The message starts with neither an id nor a known version.
     #[error("{0} is not a version of the election protocol")]
     UnknownVersion(i64),
     /// The addresses are empty, or longer than [`ADDRESSES_SIZE_MAX`].
@@ -45,29 +45,29 @@ pub enum OpeningError {
     /// One of the addresses is not `host:port`.
     #[error("{0:?} is not an address")]
     BadAddress(String),
-    /// The bytes end early.
+    /// The message is truncated.
     #[error("the opening ends early")]
     Truncated,
 }
 
-/// The first message on an election connection, from the member that connects: who it is, and where
-/// it can be reached. There is no answer.
+/// The first message on an election connection, with the id and addresses of the connecting member.
+/// It gets no response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Opening {
-    /// Its form.
+    /// The format of the message.
     pub form: OpeningForm,
     /// The sender's id; `i64::MAX` from old observers, which have none.
     pub server_id: i64,
-    /// Where the sender can be called back on its election port; empty in the bare form.
+    /// The sender's election addresses, for connecting back; empty in the bare form.
     pub addresses: Vec<Address>,
 }
 
 impl Opening {
-    /// Reads one whole opening, as [`opening_len`] cuts it. Addresses that stand for all of a
-    /// machine are left out.
+    /// Decodes one complete opening, as delimited by [`opening_len`]. Wildcard addresses are
+    /// omitted.
     ///
     /// # Errors
-    /// What [`opening_len`] refuses, and addresses that are none.
+    /// The errors of [`opening_len`], and malformed addresses.
     pub fn decode(bytes: &[u8]) -> Result<Opening, OpeningError> {
         let end = opening_len(bytes)?.ok_or(OpeningError::Truncated)?;
         let mut r = Reader::new(&bytes[..end]);
@@ -103,7 +103,7 @@ fn parse_address(text: &str) -> Option<Address> {
 
 impl Encode for Opening {
     /// # Panics
-    /// If the form is not the bare one and the addresses make no text that a receiver takes.
+    /// If the form is not `Bare` and the address list is empty or longer than a receiver accepts.
     fn encode(&self, out: &mut Vec<u8>) {
         match self.form {
             OpeningForm::Bare => return put_long(out, self.server_id),
@@ -118,10 +118,10 @@ impl Encode for Opening {
     }
 }
 
-/// The length in bytes of the opening that `bytes` begin with; `None` if more are needed.
+/// The length in bytes of the opening at the start of `bytes`; `None` if more bytes are needed.
 ///
 /// # Errors
-/// As soon as the bytes cannot become an opening.
+/// As soon as the bytes cannot be the start of a valid opening.
 pub fn opening_len(bytes: &[u8]) -> Result<Option<usize>, OpeningError> {
     const HEAD_SIZE: usize = 20;
     let mut r = Reader::new(bytes);
@@ -139,11 +139,11 @@ pub fn opening_len(bytes: &[u8]) -> Result<Option<usize>, OpeningError> {
     }
 }
 
-/// The length in bytes of the message that `bytes` begin with, its own four included, which stand
-/// before the notification; `None` if more are needed.
+/// The length in bytes of the message at the start of `bytes`, including its four-byte length
+/// prefix; `None` if more bytes are needed.
 ///
 /// # Errors
-/// [`Error::BadLength`] as soon as the length is not from 1 to [`MESSAGE_SIZE_MAX`].
+/// [`Error::BadLength`] as soon as the length is outside 1 to [`MESSAGE_SIZE_MAX`].
 #[inline]
 pub fn message_len(bytes: &[u8]) -> Result<Option<usize>, Error> {
     let Some(length) = bytes.first_chunk().map(|head| i32::from_be_bytes(*head)) else {
@@ -157,16 +157,16 @@ pub fn message_len(bytes: &[u8]) -> Result<Option<usize>, Error> {
     }
 }
 
-/// What a member does, as it says in notifications.
+/// The state that a member reports in notifications.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum ServerState {
-    /// It takes part in an election.
+    /// The member is taking part in an election.
     Looking = 0,
-    /// It follows a leader and votes.
+    /// The member follows a leader and votes.
     Following = 1,
-    /// It leads.
+    /// The member is the leader.
     Leading = 2,
-    /// It follows a leader and does not vote.
+    /// The member follows a leader and does not vote.
     Observing = 3,
 }
 
@@ -190,45 +190,43 @@ impl ServerState {
     }
 }
 
-/// A member's vote: the member that it wants to lead, or that leads already.
+/// A member's vote for a proposed or current leader.
 ///
-/// A member that looks sends it to all voters, and again when its vote changes. A member that has a
-/// leader answers with that leader.
+/// A looking member sends it to all voters, and resends it when its vote changes. A member that has
+/// a leader responds with that leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Notification<'a> {
-    /// Whether the sender looks for a leader or has one.
+    /// The sender's state.
     pub state: ServerState,
     /// The id of the proposed or current leader.
     pub leader: i64,
-    /// The end of that member's history.
+    /// The last zxid of that leader's history.
     pub zxid: i64,
-    /// The number of the sender's election (its *round*). Votes of members that look count only
-    /// within one round.
+    /// The sender's election *round*. Votes of looking members count only within one round.
     pub election_epoch: i64,
-    /// The epoch of that member's history. A vote with a later one is better, whatever the zxids
-    /// are.
+    /// The epoch of that leader's history. A vote with a later epoch wins regardless of the zxids.
     pub peer_epoch: i64,
-    /// [`NOTIFICATION_VERSION`]; less from older members.
+    /// [`NOTIFICATION_VERSION`], or a lower version from older members.
     pub version: i32,
-    /// The text of the sender's configuration; `None` from members older than 3.5, and if it is
-    /// not UTF-8, which counts as a text that says nothing.
+    /// The text of the sender's configuration. `None` from members older than 3.5, and if the text
+    /// is not UTF-8, in which case it is ignored.
     pub config: Option<&'a str>,
 }
 
-/// Size of a notification from members older than 3.4, which has no epoch, in bytes.
+/// The size in bytes of a notification from members older than 3.4, which has no epoch.
 const SIZE_WITHOUT_EPOCH: usize = 28;
 
-/// Size of one whose version, if that is what its last four bytes are, does not count, in bytes.
+/// The size in bytes of a notification whose last four bytes, which may be a version, are ignored.
 const SIZE_WITHOUT_VERSION: usize = 40;
 
 impl<'a> Notification<'a> {
-    /// Reads a message without its length: the form of 28 bytes, that of 40, and that with a
-    /// configuration. Bytes behind it are ignored.
+    /// Decodes a message without its length prefix, in the 28-byte form, the 40-byte form or the
+    /// form with a configuration. Trailing bytes are ignored.
     ///
     /// # Errors
-    /// If the message ends early, the state is unknown ([`Error::BadValue`]), or the
-    /// configuration's length is negative ([`Error::BadLength`]). ZooKeeper drops such
-    /// messages and keeps the link.
+    /// If the message is truncated, the state is unknown ([`Error::BadValue`]), or the
+    /// configuration's length is negative ([`Error::BadLength`]). ZooKeeper drops such messages and
+    /// keeps the connection open.
     pub fn decode(message: &'a [u8]) -> Result<Notification<'a>, Error> {
         let mut r = Reader::new(message);
         let state = r.int()?;
@@ -250,7 +248,8 @@ impl<'a> Notification<'a> {
 }
 
 impl Encode for Notification<'_> {
-    /// Writes the form of the version: a configuration from 2 on, that of 40 bytes below.
+    /// Writes the form with a configuration from version 2 on, and the 40-byte form for earlier
+    /// versions.
     fn encode(&self, out: &mut Vec<u8>) {
         Writer::new(out)
             .int(self.state.number())
@@ -265,10 +264,10 @@ impl Encode for Notification<'_> {
     }
 }
 
-/// Appends a notification as a message, with its length.
+/// Appends a notification with its length prefix.
 ///
 /// # Panics
-/// If it is longer than [`MESSAGE_SIZE_MAX`]: a configuration is bounded far below that.
+/// If it is longer than [`MESSAGE_SIZE_MAX`]. The size limit of a configuration is far below that.
 pub fn put_notification(out: &mut Vec<u8>, notification: &Notification<'_>) {
     let start = out.len();
     put_sized(out, |out| notification.encode(out));

@@ -1,16 +1,16 @@
-//! Members that an entry of the order names: a `reconfig` transaction, whichever engine carries it.
+//! Reads the membership from a log entry that holds a `reconfig` transaction, for any engine.
 
 use super::membership::Membership;
 use super::problem::Rules;
 use crate::{OpCode, Txn, TxnHeader, TxnRecord};
 
-/// The name under which a member keeps the text of the committed configuration.
+/// The name under which a member stores the text of the committed configuration.
 pub const CONFIGURATION: &str = "configuration";
 /// The name for the text of a configuration that was proposed and is not known to be committed.
 pub const NEXT_CONFIGURATION: &str = "configuration.next";
 
-/// Whether a transaction changes the members. Looks at its kind alone, which is cheap enough for
-/// every entry.
+/// Whether a transaction is a reconfiguration. Checks only the opcode, which is cheap enough to do
+/// for every entry.
 #[must_use]
 pub fn is_reconfig(item: &[u8]) -> bool {
     let op = item.get(TxnHeader::OP_OFFSET..TxnHeader::SIZE);
@@ -18,7 +18,7 @@ pub fn is_reconfig(item: &[u8]) -> bool {
 }
 
 impl Membership {
-    /// The members that a transaction names, if it changes them.
+    /// The new membership, if the transaction is a reconfiguration.
     #[must_use]
     pub fn of_entry(item: &[u8], multi_address: bool) -> Option<Membership> {
         if !is_reconfig(item) {
@@ -29,8 +29,8 @@ impl Membership {
         Membership::of_text(data?, multi_address)
     }
 
-    /// Reads the text of a configuration that was checked when it was proposed: whether a single
-    /// voter is enough was the proposer's business.
+    /// Parses a configuration that was validated when it was proposed. The proposer has already
+    /// checked whether a single voter is allowed.
     #[must_use]
     pub fn of_text(text: &[u8], multi_address: bool) -> Option<Membership> {
         let rules = Rules { multi_address, standalone: false };

@@ -1,7 +1,7 @@
-//! What the data of packets holds, by their type.
+//! The payloads of quorum packets, by packet type.
 //!
-//! Numbers are big-endian as everywhere. Bytes behind what is known are ignored, as ZooKeeper
-//! does; but for the touched sessions, which have no count and are read to the end.
+//! Numbers are big-endian. As in ZooKeeper, trailing bytes are ignored. The exception is the list
+//! of touched sessions, which has no count and is read to the end.
 //! Source: ZooKeeper's `Learner`, `LearnerHandler` and `Leader`.
 
 use super::PacketKind;
@@ -9,20 +9,20 @@ use super::packet::{put_ids, put_sized};
 use crate::Id;
 use jute::{Decode, Encode, Error, Reader, Writer, put_bool, put_int, put_long};
 
-/// The version of the protocol that members since 3.4 speak.
+/// The protocol version that members use since 3.4.
 pub const PROTOCOL_VERSION: i32 = 0x10000;
 
-/// The string that ends the image after [`PacketKind::Snap`].
+/// The string that ends the snapshot after [`PacketKind::Snap`].
 pub const SNAP_SIGNATURE: &str = "BenWasHere";
 
-/// Who a learner is: the data of [`PacketKind::FollowerInfo`] and [`PacketKind::ObserverInfo`].
+/// A learner's identity: the data of [`PacketKind::FollowerInfo`] and [`PacketKind::ObserverInfo`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LearnerInfo {
-    /// Its id in the ensemble.
+    /// The learner's server id.
     pub server_id: i64,
     /// [`PROTOCOL_VERSION`]; 1 from members older than 3.4.
     pub protocol_version: i32,
-    /// The version of the configuration that it has; 0 from members older than 3.5.
+    /// The version of the learner's configuration; 0 from members older than 3.5.
     pub config_version: i64,
 }
 
@@ -37,7 +37,7 @@ impl LearnerInfo {
     }
 
     /// Reads the current form of 20 bytes, and the old ones of 12 (no configuration) and 8 (no
-    /// protocol version). `None` for null data, from a learner that does not say who it is.
+    /// protocol version). `None` for null data, from a learner that does not identify itself.
     ///
     /// # Errors
     /// [`Error::Truncated`] if there are fewer than 8 bytes.
@@ -60,7 +60,7 @@ impl Encode for LearnerInfo {
 /// The leader's protocol version: the data of [`PacketKind::LeaderInfo`].
 ///
 /// # Errors
-/// [`Error::Truncated`] if there are fewer than 4 bytes; null counts as none.
+/// [`Error::Truncated`] if there are fewer than 4 bytes; null counts as empty.
 pub fn decode_leader_info(data: Option<&[u8]>) -> Result<i32, Error> {
     Reader::new(data.unwrap_or_default()).int()
 }
@@ -71,11 +71,11 @@ pub const fn encode_leader_info() -> [u8; 4] {
     PROTOCOL_VERSION.to_be_bytes()
 }
 
-/// The learner's current epoch: the data of [`PacketKind::AckEpoch`]. `None` from a learner that
-/// promised this epoch before, whose answer does not count as a promise.
+/// The learner's current epoch: the data of [`PacketKind::AckEpoch`]. `None` if the learner had
+/// already promised this epoch, in which case its response does not count as a promise.
 ///
 /// # Errors
-/// [`Error::Truncated`] if there are fewer than 4 bytes; null counts as none.
+/// [`Error::Truncated`] if there are fewer than 4 bytes; null counts as empty.
 pub fn decode_epoch_ack(data: Option<&[u8]>) -> Result<Option<u32>, Error> {
     let epoch = Reader::new(data.unwrap_or_default()).int()?;
     Ok(if epoch == -1 { None } else { Some(epoch as u32) })
@@ -90,16 +90,16 @@ pub const fn encode_epoch_ack(current_epoch: Option<u32>) -> [u8; 4] {
     }
 }
 
-/// A client's request on its way to the leader: the data of [`PacketKind::Request`].
+/// A client request forwarded to the leader: the data of [`PacketKind::Request`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ForwardedRequest<'a> {
     /// The client's session.
     pub session_id: i64,
-    /// The client's number of the request.
+    /// The client's sequence number for the request.
     pub cxid: i32,
-    /// The operation's number.
+    /// The opcode.
     pub op: i32,
-    /// The client's bytes behind the header; the time-out in ms for a new session.
+    /// The request bytes after the header. For a new session, the timeout in ms.
     pub body: &'a [u8],
 }
 
@@ -117,8 +117,8 @@ impl Encode for ForwardedRequest<'_> {
     }
 }
 
-/// Appends the packet that forwards a client's request with the client's ids; `None` for what
-/// begins and ends sessions.
+/// Appends the packet that forwards a client's request with the client's identities. `ids` is
+/// `None` for requests that open or close a session.
 pub fn put_request(out: &mut Vec<u8>, request: &ForwardedRequest<'_>, ids: Option<&[Id]>) {
     put_int(out, PacketKind::Request.number());
     put_long(out, -1);
@@ -129,12 +129,12 @@ pub fn put_request(out: &mut Vec<u8>, request: &ForwardedRequest<'_>, ids: Optio
     }
 }
 
-/// A learner asks whether a session lives that came to it from another member.
+/// A learner's request to validate a session that has moved to it from another member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Revalidate {
     /// The session.
     pub session_id: i64,
-    /// The time-out that it is to have, in ms.
+    /// The timeout to set for the session, in ms.
     pub timeout_ms: i32,
 }
 
@@ -150,12 +150,12 @@ impl Encode for Revalidate {
     }
 }
 
-/// The leader's answer to [`Revalidate`].
+/// The leader's response to [`Revalidate`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RevalidateReply {
     /// The session.
     pub session_id: i64,
-    /// Whether it lives.
+    /// Whether the session is still valid.
     pub is_valid: bool,
 }
 
@@ -172,18 +172,19 @@ impl Encode for RevalidateReply {
     }
 }
 
-/// The sessions that a learner has heard of since its last ping: pairs without a count.
+/// The sessions that were active on a learner since its last ping, as (session, timeout) pairs
+/// without a count.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Touches<'a>(&'a [[u8; TOUCH_SIZE]]);
 
-/// A session and its time-out.
+/// The size of a session id and its timeout.
 const TOUCH_SIZE: usize = 12;
 
 impl<'a> Touches<'a> {
-    /// Reads a ping's data; null counts as none.
+    /// Decodes a ping's data; null counts as empty.
     ///
     /// # Errors
-    /// [`Error::Truncated`] if the last pair is cut.
+    /// [`Error::Truncated`] if the last pair is incomplete.
     pub fn decode(data: Option<&'a [u8]>) -> Result<Touches<'a>, Error> {
         match data.unwrap_or_default().as_chunks() {
             (touches, []) => Ok(Touches(touches)),
@@ -191,19 +192,19 @@ impl<'a> Touches<'a> {
         }
     }
 
-    /// How many there are.
+    /// The number of sessions.
     #[must_use]
     pub fn len(&self) -> usize {
         self.0.len()
     }
 
-    /// Whether there are none.
+    /// Whether there are no sessions.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// The sessions, each with its time-out in ms.
+    /// The sessions, each with its timeout in ms.
     pub fn iter(&self) -> impl Iterator<Item = (i64, i32)> + use<'a> {
         self.0.iter().map(|touch| {
             let [a, b, c, d, e, f, g, h, timeout @ ..] = *touch;
@@ -212,20 +213,20 @@ impl<'a> Touches<'a> {
     }
 }
 
-/// Appends one pair of a ping's data: a session, and its time-out in ms.
+/// Appends one pair of a ping's data: a session and its timeout in ms.
 #[inline]
 pub fn put_touch(out: &mut Vec<u8>, session_id: i64, timeout_ms: i32) {
     put_long(out, session_id);
     put_int(out, timeout_ms);
 }
 
-/// A reconfiguration is decided: the data of [`PacketKind::CommitAndActivate`], and with the
-/// transaction that of [`PacketKind::InformAndActivate`].
+/// The commit of a reconfiguration: the data of [`PacketKind::CommitAndActivate`] and, including
+/// the transaction, of [`PacketKind::InformAndActivate`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Activation<'a> {
     /// The member that leads from now on.
     pub designated_leader: i64,
-    /// The transaction as in a proposal, for observers; empty for followers, which have it.
+    /// For observers, the transaction as in a proposal. Empty for followers, which already have it.
     pub txn: &'a [u8],
 }
 

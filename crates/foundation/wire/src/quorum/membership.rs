@@ -1,11 +1,12 @@
-//! The configuration of an ensemble: its servers, and which of them make a quorum.
+//! The configuration of an ensemble: its servers, and which sets of them form a quorum.
 //!
-//! The text has a line for each server, group and weight, and one for the version; it stands in
-//! the configuration's node, in notifications and in the leader's greeting, and without the
-//! version in a file. Without groups a quorum is more than half of the participants; with them it
-//! is more than half of the groups, of each more than half of its weight.
-//! Guarantee: every group's member has a weight, and is in one group only; every participant is in
-//! a group if there are groups.
+//! The text form has one line for each server, group and weight, and one for the version. It
+//! appears in the configuration znode, in notifications and in the leader's NEWLEADER packet, and,
+//! without the version, in a file.
+//!
+//! Without groups, a quorum is a majority of the participants. With groups, it needs more than half
+//! of the weight in each of a majority of the groups. Every member of a group has a weight and is
+//! in only one group. If there are groups, every participant is in one.
 //! Source: `QuorumPeerConfig`, `QuorumMaj` and `QuorumHierarchical` of ZooKeeper.
 
 use super::problem::{MembershipError, Problem, Rules};
@@ -18,7 +19,7 @@ use std::fmt;
 pub struct Membership {
     version: i64,
     pub(super) servers: BTreeMap<i64, Server>,
-    /// There if the quorums are hierarchical.
+    /// Present if quorums are hierarchical.
     pub(super) hierarchy: Option<Hierarchy>,
 }
 
@@ -32,18 +33,18 @@ pub(super) struct Hierarchy {
 }
 
 impl Membership {
-    /// Whether a key of a file is one of a configuration's.
+    /// Whether a properties key belongs to the ensemble configuration.
     #[must_use]
     pub fn is_key(key: &str) -> bool {
         ["server.", "group", "weight"].iter().any(|start| key.starts_with(start))
             || key == "version"
     }
 
-    /// Reads keys and values. Of two values of a key the later counts, as in all properties. A
-    /// configuration may be empty if a single participant is no ensemble.
+    /// Builds a configuration from keys and values. If a key is repeated, the last value wins, as
+    /// in any properties file. The configuration may be empty if `rules` allows standalone mode.
     ///
     /// # Errors
-    /// The first key that is wrong, and why.
+    /// The first invalid key, and the reason.
     pub fn from_entries<'t>(
         entries: impl IntoIterator<Item = (&'t str, &'t str)>,
         rules: &Rules,
@@ -59,31 +60,30 @@ impl Membership {
         Ok(membership)
     }
 
-    /// Reads a text with a pair `key=value` in each line. Empty lines and comments (`#`, `!`) are
-    /// skipped. Escapes and lines that go on in the next one, which Java's properties may have, are
-    /// not supported.
+    /// Parses text with one `key=value` pair per line. Blank lines and comments (`#`, `!`) are
+    /// skipped. The escapes and continuation lines of Java properties are not supported.
     ///
     /// # Errors
-    /// The first key that is wrong, and why.
+    /// The first invalid key, and the reason.
     pub fn parse(text: &str, rules: &Rules) -> Result<Membership, MembershipError> {
         let lines = text.split(['\n', '\r']).map(str::trim);
         let lines = lines.filter(|line| !line.is_empty() && !line.starts_with(['#', '!']));
         Membership::from_entries(lines.map(entry), rules)
     }
 
-    /// The same with another version.
+    /// This configuration with a different version.
     #[must_use]
     pub fn with_version(self, version: i64) -> Membership {
         Membership { version, ..self }
     }
 
-    /// Its version: the zxid that it came with, or 0.
+    /// The version: the zxid that introduced this configuration, or 0.
     #[must_use]
     pub const fn version(&self) -> i64 {
         self.version
     }
 
-    /// The servers by their ids.
+    /// The servers, in order of id.
     pub fn servers(&self) -> impl ExactSizeIterator<Item = &Server> {
         self.servers.values()
     }
@@ -99,18 +99,18 @@ impl Membership {
         self.servers().filter(|server| server.role() == PeerType::Participant).map(Server::id)
     }
 
-    /// The ids of the others.
+    /// The ids of the observers.
     pub fn observers(&self) -> impl Iterator<Item = i64> + '_ {
         self.servers().filter(|server| server.role() == PeerType::Observer).map(Server::id)
     }
 
-    /// Whether the server is there and votes.
+    /// Whether the server exists and votes.
     #[must_use]
     pub fn is_voter(&self, id: i64) -> bool {
         self.server(id).is_some_and(|server| server.role() == PeerType::Participant)
     }
 
-    /// Whether the quorums are made of groups.
+    /// Whether quorums are hierarchical, that is, based on groups.
     #[must_use]
     pub const fn has_groups(&self) -> bool {
         self.hierarchy.is_some()
@@ -127,14 +127,14 @@ impl Membership {
         }
     }
 
-    /// Whether these servers make a quorum. Only voters count, each once.
+    /// Whether these servers form a quorum. Only voters count, and each counts once.
     #[must_use]
     pub fn is_quorum(&self, acks: impl IntoIterator<Item = i64>) -> bool {
         let acks: BTreeSet<i64> = acks.into_iter().collect();
         self.is_quorum_where(|id| acks.contains(&id))
     }
 
-    /// Whether the voters of which `has_acked` is true make a quorum. Allocates nothing.
+    /// Whether the voters for which `has_acked` returns true form a quorum. Does not allocate.
     #[must_use]
     pub fn is_quorum_where(&self, has_acked: impl Fn(i64) -> bool) -> bool {
         let Some(hierarchy) = &self.hierarchy else {
@@ -145,7 +145,7 @@ impl Membership {
         };
         let (mut groups, mut won) = (0, 0);
         for (first, group) in &hierarchy.groups {
-            // Each group is looked at when its first member comes by.
+            // Evaluate each group once, at its first member.
             if hierarchy.members(*group).next() != Some(*first) {
                 continue;
             }
@@ -160,14 +160,14 @@ impl Membership {
         won > groups / 2
     }
 
-    /// Whether both have the same servers, groups and weights, whatever their versions.
+    /// Whether both configurations have the same servers, groups and weights, ignoring versions.
     #[must_use]
     pub fn has_same_members(&self, other: &Membership) -> bool {
         self.servers == other.servers && self.hierarchy == other.hierarchy
     }
 
-    /// What the file of a configuration that is in force holds: all lines but the version,
-    /// sorted. The file's name ends in the version.
+    /// The file content for an active configuration: all lines except the version, sorted. The
+    /// version is the suffix of the file name.
     #[must_use]
     pub fn file_text(&self) -> String {
         let text = self.next_file_text();
@@ -175,7 +175,7 @@ impl Membership {
         lines.join("\n")
     }
 
-    /// What the file of a configuration holds that is not yet in force: all lines, sorted.
+    /// The file content for a configuration that is not yet active: all lines, sorted.
     #[must_use]
     pub fn next_file_text(&self) -> String {
         let text = self.to_string();
@@ -205,7 +205,7 @@ impl Membership {
             }
             self.hierarchy.get_or_insert_default().weights.insert(id, weight);
         } else if key == "version" {
-            // Printed, a negative version would be no version.
+            // A negative version could not be parsed again after printing.
             let version = i64::from_str_radix(value, 16).ok().filter(|version| *version >= 0);
             self.version = version.ok_or_else(|| Problem::NotANumber(value.to_owned()))?;
         } else {
@@ -214,7 +214,7 @@ impl Membership {
         Ok(())
     }
 
-    /// Participants have weight 1 unless a line says something else.
+    /// Assigns weight 1 to participants that have no explicit weight.
     fn give_weights(&mut self) -> Result<(), MembershipError> {
         let voters: Vec<i64> = self.voters().collect();
         let Some(hierarchy) = &mut self.hierarchy else { return Ok(()) };
@@ -290,12 +290,12 @@ impl fmt::Display for Hierarchy {
     }
 }
 
-/// Ids in the order in which Java's hash table of that many lists them, which is ascending for
-/// small ids. Those that share a place of the table stay in the order that they come in; in
-/// ZooKeeper they stand in the order in which it read them.
+/// Sorts ids in the iteration order of a Java hash table of that size, which is ascending for small
+/// ids. Ids in the same bucket keep their input order; in ZooKeeper they are in the order in which
+/// it read them.
 fn table_order(ids: impl Iterator<Item = i64>) -> Vec<i64> {
     let mut ids: Vec<i64> = ids.collect();
-    // A table has 16 places at first, and doubles when more than three quarters are taken.
+    // A table starts with 16 buckets and doubles when it is more than three quarters full.
     let places = (ids.len() * 4).div_ceil(3).next_power_of_two().max(16);
     let place = |id: i64| {
         let hash = (id ^ (id >> 32)) as u32;

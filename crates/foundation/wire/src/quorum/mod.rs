@@ -1,12 +1,13 @@
-//! What the members of an ensemble say to each other: learners to their leader, and everyone in
-//! an election.
+//! The protocols between ensemble members: learner to leader, and leader election.
 //!
-//! Two kinds of links. On the quorum port a learner and its leader exchange [`Packet`]s, which
-//! follow one another without framing; what their data holds is in the records of `learner`. On
-//! the election port each link opens with an [`Opening`], after which either side sends messages
-//! with a length, each a [`Notification`]. The functions that end in `_len` say where the first
-//! piece of a stream ends, and refuse it at the first byte that cannot be right. Who the members
-//! are is a [`Membership`], whose text both kinds of links carry.
+//! There are two kinds of connection. On the quorum port, a learner and its leader exchange
+//! [`Packet`]s back to back, without framing. The `learner` module has their payloads. On the
+//! election port, each connection starts with an [`Opening`], after which either side sends
+//! length-prefixed [`Notification`]s.
+//!
+//! The functions that end in `_len` find the end of the first message in a stream, and reject it at
+//! the first invalid byte. A [`Membership`] lists the members, and both kinds of connection carry
+//! its text form.
 //! Source: ZooKeeper's quorum protocol as of 3.4 to 3.10.
 
 mod address;

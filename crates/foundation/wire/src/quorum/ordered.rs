@@ -1,14 +1,14 @@
-//! A request as an engine without a leader puts it into its order.
+//! A request as it is submitted to a leaderless engine for ordering.
 //!
-//! Every member works out for itself what the request does, and all must come to the same. So it
-//! names everything that only the member knew that has put it there: the time, the client's
-//! identities, and what kind of session it has.
+//! Every member executes the request itself, and all must get the same result. The request
+//! therefore includes everything that only the submitting member knew: the time, the client's
+//! identities, and the kind of session.
 
 use super::packet::{AuthIds, put_ids};
 use crate::Id;
 use jute::{Error, Reader, Writer};
 
-/// One request of the order, without the client's identities: those stand behind it.
+/// An ordered request, without the client's identities, which are encoded after the fixed fields.
 ///
 /// ```text
 /// asker  member  session  cxid  op  time  seen  digest  ids         body
@@ -16,38 +16,38 @@ use jute::{Error, Reader, Writer};
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OrderedRequest<'a> {
-    /// Who wants it.
+    /// The originator of the request.
     pub asker: Asker,
-    /// The member that has put it into the order.
+    /// The member that submitted the request.
     pub member: u8,
-    /// The session in whose name it is made.
+    /// The session on whose behalf the request is made.
     pub session_id: i64,
-    /// The client's number of the request.
+    /// The client's sequence number for the request.
     pub cxid: i32,
-    /// The operation's number.
+    /// The opcode.
     pub op: i32,
-    /// The wall time of that member in ms, which new nodes get.
+    /// The submitting member's wall-clock time in ms, used as the timestamp of new znodes.
     pub time: i64,
-    /// A transaction that its member had applied before, and the digest of its tree after that; 0
-    /// and 0 if it names none. All members must have had the same.
+    /// A transaction that the submitting member had already applied, and its tree digest after that
+    /// transaction; (0, 0) if absent. All members must have had the same digest.
     pub seen: (i64, u64),
-    /// What the operation needs: of a client's write the bytes behind its header.
+    /// The operation's arguments. For a client's write, the request bytes after the header.
     pub body: &'a [u8],
 }
 
-/// Who wants a request.
+/// The originator of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Asker {
-    /// A client whose session all members know.
+    /// A client with a global session.
     Client,
-    /// A client whose session only its member knows.
+    /// A client with a local session, which only its own member knows.
     LocalClient,
-    /// The member itself, since a session or a node has had its time.
+    /// The member itself, because a session or a znode has expired.
     Member,
 }
 
 impl<'a> OrderedRequest<'a> {
-    /// Where [`OrderedRequest::time`] stands.
+    /// The byte offset of [`OrderedRequest::time`].
     pub const TIME_AT: usize = 18;
 
     /// The operation that records the settings under which requests are executed. A release that
@@ -61,7 +61,7 @@ impl<'a> OrderedRequest<'a> {
     /// Reads a request and the identities of its client.
     ///
     /// # Errors
-    /// If `bytes` end early, or hold a length or an asker that is not possible.
+    /// If `bytes` are truncated, or contain an invalid length or `asker`.
     pub fn decode(bytes: &'a [u8]) -> Result<(OrderedRequest<'a>, AuthIds<'a>), Error> {
         let mut r = Reader::new(bytes);
         let [asker, member] = *r.take(2)? else { return Err(Error::BadLength(2)) };

@@ -1,7 +1,8 @@
-//! Packets between a leader and a learner: a type, a zxid, data, and the ids of a client.
+//! Packets between a leader and a learner: a type, a zxid, data, and a client's identities.
 //!
-//! A stream of packets has no framing, so that a packet's end is found by its lengths. All but
-//! forwarded requests have null ids: the end of those is known from two integers.
+//! A packet stream has no framing, so the end of a packet must be computed from its length fields.
+//! All packets except forwarded requests have null identities, so two integers suffice to find
+//! their end.
 //! Source: `QuorumPacket` of ZooKeeper's `zookeeper.jute`.
 
 use crate::Id;
@@ -10,7 +11,7 @@ use std::borrow::Cow;
 
 macro_rules! packet_kinds {
     ($($(#[$doc:meta])* $name:ident = $number:literal,)*) => {
-        /// What a packet is for.
+        /// The type of a packet.
         ///
         /// A *learner* is a follower or an observer. It connects to the leader, and joins like
         /// this:
@@ -47,64 +48,65 @@ macro_rules! packet_kinds {
 
 packet_kinds! {
     /// From a learner to the leader: a client's write or sync, as [`super::ForwardedRequest`]. The
-    /// leader proposes the write; the learner answers the client when it is decided.
+    /// leader proposes the write, and the learner replies to the client once it is committed.
     Request = 1,
-    /// From the leader to a follower: a transaction, as it stands in the log. The follower writes
-    /// it to its disk and does not apply it yet.
+    /// From the leader to a follower: a transaction in log format. The follower writes it to disk
+    /// but does not apply it yet.
     Proposal = 2,
-    /// From a follower to the leader: everything up to the zxid is on the follower's disk. It
-    /// answers `Proposal`; with the beginning of the epoch as its zxid it answers `NewLeader` and
-    /// `UpToDate`.
+    /// From a follower to the leader: everything up to the zxid is on the follower's disk. This is
+    /// the response to `Proposal`. With the start of the epoch as its zxid, it is the response to
+    /// `NewLeader` and `UpToDate`.
     Ack = 3,
-    /// From the leader to a follower: a quorum has the proposal with this zxid on its disks. The
-    /// follower applies it. Commits come in the order of the proposals.
+    /// From the leader to a follower: a quorum has the proposal with this zxid on disk. The
+    /// follower applies it. Commits arrive in proposal order.
     Commit = 4,
-    /// From the leader to every learner, twice in a tick, with the leader's last zxid. The learner
-    /// answers with the same zxid and the sessions that it has heard of, [`super::Touches`], so
-    /// that the leader does not let them expire.
+    /// From the leader to every learner, twice per tick, with the leader's last zxid. The learner
+    /// responds with the same zxid and its recently active sessions, [`super::Touches`], so that
+    /// the leader does not expire them.
     Ping = 5,
-    /// From a learner to the leader when a client has moved to it with its session: whether the
-    /// session lives, [`super::Revalidate`]. The leader answers with [`super::RevalidateReply`].
+    /// From a learner to the leader, when a client has reconnected to that learner: a request to
+    /// validate the session, [`super::Revalidate`]. The leader responds with
+    /// [`super::RevalidateReply`].
     Revalidate = 6,
-    /// From the leader to a learner: the learner's oldest sync may be answered. Everything that was
-    /// proposed before the sync has been sent to the learner ahead of this packet.
+    /// From the leader to a learner: the learner may reply to its oldest pending sync. Everything
+    /// that was proposed before the sync was sent to the learner ahead of this packet.
     Sync = 7,
-    /// From the leader to an observer: a transaction that is decided. It is `Proposal` and `Commit`
-    /// in one, since an observer acknowledges nothing.
+    /// From the leader to an observer: a committed transaction. It combines `Proposal` and
+    /// `Commit`, because observers do not acknowledge proposals.
     Inform = 8,
     /// From the leader to a follower, in place of `Commit`: the transaction changes the
     /// configuration. [`super::Activation`] names the member that leads from then on.
     CommitAndActivate = 9,
-    /// From the leader to a learner, behind all that the learner lacked: its history is complete.
-    /// The data is the text of the leader's last configuration. The learner writes the history and
-    /// then the epoch to its disk, and answers with `Ack`.
+    /// From the leader to a learner, after all missing history has been sent: the learner's history
+    /// is complete. The data is the text of the leader's latest configuration. The learner writes
+    /// the history and then the epoch to disk, and responds with `Ack`.
     NewLeader = 10,
-    /// From a follower to the leader, first on a connection: who it is, [`super::LearnerInfo`], and
-    /// in the zxid the largest epoch that it has promised. The new epoch will be larger than that
-    /// of each follower in the quorum.
+    /// From a follower to the leader, as the first packet of a connection: its identity,
+    /// [`super::LearnerInfo`], and in the zxid the highest epoch that it has promised. The new
+    /// epoch will be higher than that of every follower in the quorum.
     FollowerInfo = 11,
-    /// From the leader to a learner: a quorum has the leader's history, so all of it is decided.
-    /// The learner applies it and begins to serve clients.
+    /// From the leader to a learner: a quorum has the leader's history, so all of it is committed.
+    /// The learner applies it and starts serving clients.
     UpToDate = 12,
-    /// From the leader to a learner: the learner's history is a beginning of the leader's. What it
-    /// lacks follows as proposals; the zxid says up to where.
+    /// From the leader to a learner: the learner's history is a prefix of the leader's. The missing
+    /// transactions follow as proposals, up to the zxid.
     Diff = 13,
-    /// From the leader to a learner: the learner has entries that were never decided. It cuts its
-    /// log behind the zxid, and the rest follows as with `Diff`.
+    /// From the leader to a learner: the learner has entries that were never committed. It
+    /// truncates its log after the zxid, and the rest follows as with `Diff`.
     Trunc = 14,
-    /// From the leader to a learner that lacks too much, or whose history differs too much: an
-    /// image of the whole tree follows on the connection, outside of any packet, and then packets
-    /// again.
+    /// From the leader to a learner that is too far behind, or whose history has diverged too much:
+    /// a snapshot of the whole tree follows on the connection, outside of any packet. Then packets
+    /// resume.
     Snap = 15,
     /// From an observer to the leader: as [`PacketKind::FollowerInfo`].
     ObserverInfo = 16,
     /// From the leader to a learner, when a quorum of voters has connected: the new epoch, in the
     /// zxid.
     LeaderInfo = 17,
-    /// From a learner to the leader: it has promised the epoch, and will follow no leader of an
-    /// older one. The zxid is the end of its history, by which the leader chooses `Diff`, `Trunc`
-    /// or `Snap`; the data is the epoch of that history, or -1 if it had promised this epoch
-    /// before.
+    /// From a learner to the leader: it has promised the epoch, and will not follow a leader of an
+    /// older one. The zxid is the learner's last zxid, from which the leader chooses `Diff`,
+    /// `Trunc` or `Snap`. The data is the epoch of the learner's history, or -1 if it had already
+    /// promised this epoch.
     AckEpoch = 18,
     /// From the leader to an observer, in place of `Inform`: the transaction changes the
     /// configuration. As [`PacketKind::CommitAndActivate`], and with the transaction itself.
@@ -119,33 +121,33 @@ impl PacketKind {
     }
 }
 
-/// Size of a packet without data and ids in bytes: the least that a packet has.
+/// The minimum size of a packet in bytes: one without data and identities.
 pub const PACKET_SIZE_MIN: usize = 20;
 
-/// Type and zxid, which stand before the length of the data.
+/// The size of the type and zxid, which precede the length of the data.
 const HEAD_SIZE: usize = 12;
 
-/// The least that an id takes, in bytes: the lengths of its two strings.
+/// The minimum size of an identity in bytes: the lengths of its two strings.
 const ID_SIZE_MIN: usize = 8;
 
 /// One packet, read in place.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Packet<'a> {
-    /// The type's number; members ignore packets of types that they do not know.
+    /// The packet type. Members ignore packets of unknown types.
     pub kind: i32,
-    /// A position in the order; [`PacketKind`] says which.
+    /// A zxid, whose meaning depends on the [`PacketKind`].
     pub zxid: i64,
-    /// The contents, whose form depends on the type; `None` for null.
+    /// The payload, whose format depends on the type; `None` for null.
     pub data: Option<&'a [u8]>,
-    /// The ids of the client that a request comes from; `None` for null.
+    /// The identities of the client that sent a request; `None` for null.
     pub auth_ids: Option<AuthIds<'a>>,
 }
 
 impl<'a> Packet<'a> {
-    /// Reads one whole packet, as [`packet_len`] cuts it.
+    /// Decodes one complete packet, as delimited by [`packet_len`].
     ///
     /// # Errors
-    /// If `bytes` end early, a length is not allowed, or bytes are left over.
+    /// If `bytes` are truncated, a length is invalid, or bytes are left over.
     pub fn decode(bytes: &'a [u8]) -> Result<Packet<'a>, Error> {
         let mut r = Reader::new(bytes);
         let packet = Packet {
@@ -179,7 +181,7 @@ impl Encode for Packet<'_> {
     }
 }
 
-/// The ids of a client in place: well-formed bytes, decoded as they are looked at.
+/// A client's identities, borrowed: validated bytes that are decoded lazily.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AuthIds<'a> {
     count: usize,
@@ -204,19 +206,19 @@ impl<'a> AuthIds<'a> {
         Ok(Some(AuthIds { count, bytes: &start[..start.len() - r.rest().len()] }))
     }
 
-    /// The ids as they are written. Equal bytes are equal ids.
+    /// The encoded identities. Equal bytes imply equal identities.
     #[must_use]
     pub fn as_bytes(&self) -> &'a [u8] {
         self.bytes
     }
 
-    /// How many ids there are.
+    /// The number of identities.
     #[must_use]
     pub fn len(&self) -> usize {
         self.count
     }
 
-    /// Whether there are none.
+    /// Whether there are no identities.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.count == 0
@@ -245,13 +247,13 @@ impl Encode for AuthIds<'_> {
     }
 }
 
-/// The length in bytes of the first packet in `bytes`, a piece of a stream that begins with it;
-/// `None` if more bytes are needed to tell, or to complete the packet. Allocates nothing, and
-/// looks at two integers if the packet has no ids.
+/// The length in bytes of the packet at the start of `bytes`; `None` if more bytes are needed to
+/// determine the length or to complete the packet. Does not allocate, and reads only two integers
+/// if the packet has no identities.
 ///
 /// # Errors
-/// As soon as the bytes cannot become a packet of at most `limit` bytes: [`Error::BadLength`]
-/// with the length of data, ids or a string that is negative or too long.
+/// [`Error::BadLength`] as soon as the bytes cannot be the start of a packet of at most `limit`
+/// bytes. It contains the negative or excessive length of the data, the identity list or a string.
 #[inline]
 pub fn packet_len(bytes: &[u8], limit: usize) -> Result<Option<usize>, Error> {
     let Some(after_data) = field_end(bytes, HEAD_SIZE, limit.saturating_sub(4))? else {
@@ -268,7 +270,7 @@ pub fn packet_len(bytes: &[u8], limit: usize) -> Result<Option<usize>, Error> {
     Ok(if end <= bytes.len() { Some(end) } else { None })
 }
 
-/// Where `count` ids that begin at `start` end.
+/// The end offset of `count` identities that begin at `start`.
 #[cold]
 fn ids_end(bytes: &[u8], start: usize, count: i32, limit: usize) -> Result<Option<usize>, Error> {
     let left = usize::try_from(count).unwrap_or(usize::MAX);
@@ -285,7 +287,7 @@ fn ids_end(bytes: &[u8], start: usize, count: i32, limit: usize) -> Result<Optio
     Ok(Some(end))
 }
 
-/// Where the buffer ends whose length stands at `at`, if the length is there.
+/// The end offset of the buffer whose length field is at `at`; `None` if that field is incomplete.
 #[inline]
 fn field_end(bytes: &[u8], at: usize, limit: usize) -> Result<Option<usize>, Error> {
     let Some(length) = int_at(bytes, at) else { return Ok(None) };
@@ -309,10 +311,10 @@ pub fn put_packet(out: &mut Vec<u8>, kind: PacketKind, zxid: i64, data: Option<&
     put_int(out, -1);
 }
 
-/// Appends a packet without ids whose data is what `write` appends.
+/// Appends a packet without identities, whose data is appended by `write`.
 ///
 /// # Panics
-/// If that is 2^31 bytes or more.
+/// If the data has 2^31 bytes or more.
 pub fn put_packet_with_data(
     out: &mut Vec<u8>,
     kind: PacketKind,

@@ -1,29 +1,30 @@
-//! What is wrong with the text of a configuration, and the rules by which it is.
+//! Errors in the text of a configuration, and the settings that affect validation.
 //!
-//! Source: `QuorumPeerConfig` and `PrepRequestProcessor` of ZooKeeper: which of its exceptions
-//! a problem raises decides what the client of a reconfiguration is told.
+//! Source: `QuorumPeerConfig` and `PrepRequestProcessor` of ZooKeeper. The exception that a problem
+//! raises there determines the error code that a reconfig client receives.
 
 use crate::ErrorCode;
 
-/// What a member's settings say about the texts that it takes.
+/// The member settings that determine which configurations are valid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rules {
     /// Whether a server may have several addresses (`multiAddress.enabled`).
     pub multi_address: bool,
-    /// Whether a single participant is no ensemble (`standaloneEnabled`).
+    /// Whether a single participant runs standalone instead of as an ensemble
+    /// (`standaloneEnabled`).
     pub standalone: bool,
 }
 
 impl Rules {
-    /// The rules unless settings say something else.
+    /// The default rules.
     pub const DEFAULT: Rules = Rules { multi_address: false, standalone: true };
 }
 
-/// A fault in the text of a configuration, with the key that it is at.
+/// An error in the text of a configuration, with the key at which it occurs.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{key}: {problem}")]
 pub struct MembershipError {
-    /// The key that is wrong, such as `server.1`, or what else of a request is.
+    /// The invalid key, such as `server.1`, or the invalid part of a request.
     pub key: String,
     /// The problem with that key.
     pub problem: Problem,
@@ -32,13 +33,13 @@ pub struct MembershipError {
 /// The problems that the text of a configuration can have.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Problem {
-    /// The key is none of a configuration.
+    /// The key is not an ensemble configuration key.
     #[error("no such key in a configuration")]
     UnknownKey,
     /// An id, a weight or a version is not a number.
     #[error("{0:?} is not a number")]
     NotANumber(String),
-    /// The description of a server has another form.
+    /// The server specification is malformed.
     #[error("{0:?} is not host:port:port[:role][;[host:]port[;[host:]port]]")]
     BadSpec(String),
     /// A port is not a number.
@@ -50,10 +51,10 @@ pub enum Problem {
     /// The role is not known.
     #[error("{0:?} is neither participant nor observer")]
     BadRole(String),
-    /// The two ports for members are the same.
+    /// The quorum port and the election port are the same.
     #[error("{0} cannot be both the quorum and the election port")]
     SamePorts(u16),
-    /// Several addresses are not enabled.
+    /// A server has several addresses, but that feature is not enabled.
     #[error("several addresses need multiAddress.enabled")]
     SeveralAddresses,
     /// The addresses of one server have different roles.
@@ -65,33 +66,33 @@ pub enum Problem {
     /// There are groups, and a participant is in none.
     #[error("the server is a participant and in no group")]
     InNoGroup,
-    /// A group has a member that has no weight: it is neither a participant nor given one.
+    /// A group member has no weight: it is not a participant and has no explicit weight.
     #[error("server {0} is no participant and has no weight")]
     NoWeight(i64),
-    /// A weight is negative, or a group's are too large together.
+    /// A weight is negative, or the sum of a group's weights overflows.
     #[error("weights go from 0 to 2^63 - 1, together too")]
     BadWeight,
     /// There are no participants.
     #[error("there are no participants")]
     NoParticipants,
-    /// There are observers, and the only participant runs alone.
+    /// There are observers, but the only participant would run standalone.
     #[error("there are observers, and a single participant is no ensemble")]
     NoEnsemble,
-    /// A joining server is not `server.N=` and a description.
+    /// A joining server is not of the form `server.N=description`.
     #[error("{0:?} is not server.N=description")]
     BadJoiner(String),
-    /// A joining server says nowhere to serve clients.
+    /// A joining server has no client address.
     #[error("a joining server needs a client port")]
     NoClientAddress,
-    /// A joining server listens where another member does.
+    /// A joining server uses an address of another member.
     #[error("{address} is an address of server {of} already")]
     AddressTaken {
-        /// The address that both have.
+        /// The conflicting address.
         address: String,
         /// The other member.
         of: i64,
     },
-    /// Members with groups are only replaced as a whole.
+    /// A configuration with groups can only be replaced as a whole.
     #[error("members in groups can only be replaced as a whole")]
     HasGroups,
     /// Too few participants would be left.
@@ -99,7 +100,7 @@ pub enum Problem {
     TooFewVoters {
         /// How many participants there would be.
         voters: usize,
-        /// How many there must be at least.
+        /// The minimum number of participants.
         needed: usize,
     },
 }

@@ -1,11 +1,11 @@
-//! What a reconfiguration makes of a configuration: members join and leave, or all are replaced.
+//! Computes the result of a reconfiguration: either members join and leave, or all are replaced.
 //!
-//! These are the checks of the request that need the configuration alone, in ZooKeeper's
-//! order. Left to the caller: that reconfiguration is enabled and none is under way, the version
-//! that the client expects, that a quorum of the new members is synced, and the access list.
-//! Source: `PrepRequestProcessor` of ZooKeeper. Deviations: hosts are compared as text, where
-//! ZooKeeper compares what they resolve to; after members join, servers with ids from 8 on may
-//! stand elsewhere in the text than in ZooKeeper, whose hash table has grown.
+//! This module performs the checks that need only the configuration, in ZooKeeper's order. The
+//! caller must check that reconfiguration is enabled and none is in progress, the version that the
+//! client expects, that a quorum of the new members is synced, and the ACL.
+//! Source: `PrepRequestProcessor` of ZooKeeper. Deviations: hosts are compared as text, whereas
+//! ZooKeeper compares the resolved addresses. After members join, servers with ids of 8 or more may
+//! be listed in a different order than in ZooKeeper, whose hash table has grown.
 
 use super::address::Address;
 use super::membership::{Membership, number};
@@ -13,12 +13,13 @@ use super::problem::{MembershipError, Problem, Rules};
 use super::server::Server;
 
 impl Membership {
-    /// The configuration after some have left and then some have joined; a joiner with a member's
-    /// id takes that one's place. `joining` holds `server.N=description`, `leaving` ids, both
-    /// between commas. Ids that are no member's leave without a word. The version stays.
+    /// The configuration after removing `leaving` and then adding `joining`. A joiner with the id
+    /// of an existing member replaces that member. Both lists are comma-separated: `joining` holds
+    /// `server.N=description` items and `leaving` holds ids. Unknown ids in `leaving` are ignored.
+    /// The version is unchanged.
     ///
     /// # Errors
-    /// What a client is told is the problem's [`Problem::error_code`].
+    /// The client receives the problem's [`Problem::error_code`].
     pub fn with_joiners_leavers(
         &self,
         joining: Option<&str>,
@@ -41,11 +42,11 @@ impl Membership {
         Ok(next)
     }
 
-    /// The configuration that replaces another: the text of one, with commas or line breaks
-    /// between its lines. The version is the text's.
+    /// Parses a complete replacement configuration, whose lines are separated by commas or line
+    /// breaks. The version is taken from the text.
     ///
     /// # Errors
-    /// What a client is told is the problem's [`Problem::error_code`].
+    /// The client receives the problem's [`Problem::error_code`].
     pub fn from_new_members(members: &str, rules: &Rules) -> Result<Membership, MembershipError> {
         let next = Membership::parse(&members.replace(',', "\n"), rules)?;
         next.check_voters(rules)?;
@@ -91,7 +92,7 @@ fn is_of_one_machine(address: &Address) -> bool {
     !address.is_wildcard() && !address.is_loopback()
 }
 
-/// What stands between the commas, but for what is empty.
+/// The non-empty items of a comma-separated list.
 fn items(list: Option<&str>) -> impl Iterator<Item = &str> {
     list.unwrap_or_default().split(',').map(str::trim).filter(|item| !item.is_empty())
 }

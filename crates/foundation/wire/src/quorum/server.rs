@@ -1,8 +1,8 @@
 //! One server of an ensemble, as `server.N` describes it.
 //!
-//! `host:port:port[:role]`, several of these joined by `|`, then `;` and the client address, then
-//! `;` and that for TLS. Printed as ZooKeeper prints it: hosts sorted, the role and the host
-//! of client addresses always there.
+//! The format is one or more `host:port:port[:role]` joined by `|`, then `;` and the client
+//! address, then `;` and the TLS client address. It is printed as ZooKeeper prints it: with sorted
+//! hosts, and always with the role and the host of each client address.
 //! Source: `QuorumPeer.QuorumServer` of ZooKeeper.
 
 use super::address::{Address, Bracketed, parse_address, split_host};
@@ -12,14 +12,14 @@ use std::fmt;
 /// Whether a server votes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum PeerType {
-    /// It votes, and may lead.
+    /// The server votes and may become leader.
     Participant,
-    /// It only learns what is decided.
+    /// The server only learns committed transactions.
     Observer,
 }
 
 impl PeerType {
-    /// Its name in texts.
+    /// The name of the role in a configuration.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -59,7 +59,7 @@ impl PeerAddress {
     }
 }
 
-/// A server of an ensemble. It has an address, and its addresses are sorted, each there once.
+/// A server of an ensemble. It has at least one address, and its addresses are sorted and unique.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Server {
     id: i64,
@@ -70,10 +70,10 @@ pub struct Server {
 }
 
 impl Server {
-    /// Reads what stands behind `server.N=`; the id is N.
+    /// Parses the value of `server.N=`, where `id` is N.
     ///
     /// # Errors
-    /// The first fault in the text.
+    /// The first error in the text.
     pub fn parse(id: i64, spec: &str, rules: &Rules) -> Result<Server, Problem> {
         let wrong = || Problem::BadSpec(spec.to_owned());
         let mut parts = spec.trim_end_matches(';').split(';');
@@ -105,38 +105,38 @@ impl Server {
         Ok(Server { id, role, addresses, client, secure_client })
     }
 
-    /// Its id.
+    /// The server id.
     #[must_use]
     pub const fn id(&self) -> i64 {
         self.id
     }
 
-    /// Whether it votes.
+    /// Whether the server is a participant or an observer.
     #[must_use]
     pub const fn role(&self) -> PeerType {
         self.role
     }
 
-    /// Where other members reach it: one address at least.
+    /// The addresses at which other members reach this server; never empty.
     #[must_use]
     pub fn addresses(&self) -> &[PeerAddress] {
         &self.addresses
     }
 
-    /// Where it serves clients, if the text says so.
+    /// The client address, if one is configured.
     #[must_use]
     pub const fn client(&self) -> Option<&Address> {
         self.client.as_ref()
     }
 
-    /// Where it serves clients over TLS, if the text says so.
+    /// The TLS client address, if one is configured.
     #[must_use]
     pub const fn secure_client(&self) -> Option<&Address> {
         self.secure_client.as_ref()
     }
 
-    /// Whether learners reach both at the same addresses: a leader for which this holds goes on
-    /// leading under the new configuration.
+    /// Whether both servers have the same quorum addresses. A leader whose quorum addresses are
+    /// unchanged remains leader under the new configuration.
     #[must_use]
     pub fn has_same_quorum_addresses(&self, other: &Server) -> bool {
         let within = |one: &Server, two: &Server| {
@@ -153,7 +153,7 @@ impl Server {
     }
 }
 
-/// What stands behind `server.N=`.
+/// Formats the value of `server.N=`.
 impl fmt::Display for Server {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (at, PeerAddress { host, quorum_port, election_port }) in

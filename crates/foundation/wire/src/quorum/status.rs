@@ -1,31 +1,32 @@
-//! What a member of an ensemble tells of itself to those who look: four-letter words, metrics, logs.
+//! The status that an ensemble member reports in four-letter words, metrics and logs.
 //!
-//! The terms are ZooKeeper's, which its tools know. Every engine tells the same of its members.
+//! The terms are ZooKeeper's, so that its tools understand them. Every engine reports the same
+//! fields.
 
 use super::membership::Membership;
 use base::{NodeId, Zxid};
 use trace::SyncMethod;
 
-/// What a member does, as `zk_peer_state` has it.
+/// The role of a member, as reported by `zk_peer_state`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PeerState {
-    /// It looks for a leader.
+    /// The member is looking for a leader.
     Looking,
-    /// It follows a leader, or is still joining it: see [`Status::serving`].
+    /// The member follows a leader, or is still joining it: see [`Status::serving`].
     Following,
     /// As `Following`, without a vote.
     Observing,
-    /// It was elected, and may still be looking for its quorum: see [`Status::serving`].
+    /// The member was elected, and may still be waiting for its quorum: see [`Status::serving`].
     Leading,
-    /// Its disk has failed, and it takes part in nothing until it is started again.
+    /// The member's disk has failed, and it does not participate until it is restarted.
     Silent,
 }
 
-/// What a member knows at a moment. That may be old: a leader that is cut off takes itself for the
-/// leader until its patience with the others is over.
+/// A member's current view, which may be stale: a partitioned leader considers itself the leader
+/// until it times out waiting for the other members.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Status {
-    /// What it does.
+    /// The member's role.
     pub role: PeerState,
     /// The leader that it follows; itself if it leads.
     pub leader: Option<NodeId>,
@@ -36,20 +37,20 @@ pub struct Status {
     pub serves_observers: bool,
     /// Whether its service may serve clients.
     pub serving: bool,
-    /// Whether a quorum has agreed on the leader, and the histories are being made equal.
+    /// Whether a quorum has agreed on the leader and histories are being synchronized.
     pub synchronizing: bool,
-    /// Of a learner that has found its leader: how it got that one's history, if the engine tells.
+    /// On a learner that has found its leader: how it was synchronized, if the engine reports that.
     pub method: Option<SyncMethod>,
-    /// The end of what it knows to be decided.
+    /// The last zxid that the member knows to be committed.
     pub committed: Zxid,
-    /// Only of a leader: the followers that serve clients.
+    /// On a leader only: the followers that serve clients.
     pub followers: Vec<NodeId>,
-    /// Of a leader, and of a follower that serves observers: the observers that serve clients.
+    /// On a leader, or a follower that serves observers: the observers that serve clients.
     pub observers: Vec<NodeId>,
-    /// Only of a leader: how many learners are connected and have said who they are.
+    /// On a leader only: the number of learners that are connected and have identified themselves.
     pub learners: usize,
-    /// Only of a leader: how many `sync` requests wait until what was proposed before them is
-    /// decided.
+    /// On a leader only: the number of `sync` requests that are waiting for earlier proposals to
+    /// commit.
     pub pending_syncs: usize,
     /// The committed configuration.
     pub configuration: Membership,

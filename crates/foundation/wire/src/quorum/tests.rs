@@ -1,5 +1,5 @@
-//! Properties of what members say: it reads back, a piece that is cut is waited for, and what
-//! cannot become right is refused at once.
+//! Property tests of quorum messages: they round-trip, an incomplete message waits for more bytes,
+//! and an invalid prefix is rejected immediately.
 
 mod recorded;
 
@@ -29,7 +29,8 @@ fn ids() -> impl Strategy<Value = Vec<Id>> {
     vec(("[a-z]{0,6}", any::<String>()).prop_map(|(scheme, id)| Id::new(scheme, id)), 0..4)
 }
 
-/// The length is found once the bytes are there, and not before; whatever follows.
+/// Asserts that the length is found exactly when the message is complete, regardless of the bytes
+/// that follow.
 fn is_found<E: std::fmt::Debug>(bytes: &[u8], len: impl Fn(&[u8]) -> Result<Option<usize>, E>) {
     for end in 0..bytes.len() {
         assert!(matches!(len(&bytes[..end]), Ok(None)), "{end} of {}", bytes.len());
@@ -274,7 +275,7 @@ fn a_notification_that_no_member_sends_is_dropped() {
         version: 1,
         config: None,
     };
-    // The old form has a version that does not count.
+    // The version in the old form is ignored.
     let mut bytes = bytes_of(&sent);
     assert_eq!(Notification::decode(&bytes), Ok(Notification { version: 0, ..sent }));
     bytes.push(0);

@@ -1,37 +1,37 @@
-//! What stands before the message in a datagram of a group.
+//! The header of a group datagram.
 //!
 //! ```text
 //! | "QDG" | form 1 | mark 4 | sender 8 | incarnation 8 | salt 8 | counter 8 | message | proof |
 //! ```
-//! Numbers are big-endian. The form says what proves that the datagram is whole and from a member:
-//! 1 is a CRC-32C of all that stands before it, 2 the tag of AES-256-GCM.
+//! Numbers are big-endian. The form selects the proof of integrity and origin: 1 is a CRC-32C of
+//! all preceding bytes, and 2 is the AES-256-GCM tag.
 
 use super::Start;
 use base::NodeId;
 
-/// What a datagram says of itself. Nothing of it is true before the proof has been checked.
+/// The header fields. They are untrusted until the proof has been verified.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Header {
     pub(super) form: Form,
-    /// Names the group, and the key if there is one.
+    /// Identifies the group, and the key if there is one.
     pub(super) mark: [u8; MARK],
     pub(super) sender: NodeId,
     pub(super) start: Start,
-    /// Counts the datagrams of this start, from 1 on.
+    /// The sequence number of the datagram within this run of the sender, starting at 1.
     pub(super) counter: u64,
 }
 
-/// What follows the message.
+/// The kind of proof that follows the message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Form {
-    /// A checksum: it finds accidents, and no attacks.
+    /// A checksum, which detects accidental corruption but not attacks.
     Plain = 1,
-    /// The tag of the cipher.
+    /// The authentication tag of the cipher.
     Sealed = 2,
 }
 
 impl Form {
-    /// The length of the proof behind the message, in bytes.
+    /// The length in bytes of the proof that follows the message.
     pub(super) const fn proof(self) -> usize {
         match self {
             Form::Plain => 4,
@@ -53,7 +53,7 @@ impl Header {
         bytes
     }
 
-    /// `None` if it is the datagram of another program, or of a form that is not known here.
+    /// Parses the header; `None` if the datagram is from another program or has an unknown form.
     pub(super) fn read(datagram: &[u8]) -> Option<Header> {
         let (bytes, rest) = datagram.split_first_chunk::<HEADER>()?;
         let form = match bytes[3] {

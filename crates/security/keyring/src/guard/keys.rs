@@ -1,27 +1,29 @@
-//! Derives the keys of a group's datagrams from those that the cluster shares.
+//! Derives the keys for a group's datagrams from the cluster's shared keys.
 //!
-//! AES-GCM breaks if one key seals two datagrams under the same nonce. The counter is the nonce,
-//! and each start of each member has keys of its own, so that nobody needs to know what others have
-//! counted. A key serves for 2^23 datagrams, which is QUIC's limit for datagrams of 64 KiB (RFC
-//! 9001, appendix B): what it seals can then be told from noise with a chance of 2^-57 at most.
+//! AES-GCM is broken if one key encrypts two datagrams with the same nonce. The counter is the
+//! nonce, and each run of each member has its own keys, so members need not coordinate their
+//! counters. A key is used for 2^23 datagrams, which is QUIC's limit for datagrams of 64 KiB (RFC
+//! 9001, appendix B). An attacker can then distinguish the ciphertext from random data with a
+//! probability of at most 2^-57.
 
 use super::header::{Form, Header, MARK};
 use crate::keyring::Keyring;
 use ring::aead::{AES_256_GCM, LessSafeKey, Nonce, UnboundKey};
 use ring::hkdf::{HKDF_SHA256, KeyType, Prk, Salt};
 
-/// The keys of a ring, as one group uses them.
+/// The secrets that one group derives from a keyring.
 pub(super) struct Secrets {
     ring: Keyring,
-    /// Of how many changes of the ring the secrets below know.
+    /// The keyring's change count when the secrets were derived.
     changes: u64,
     group: Salt,
     pub(super) form: Form,
-    /// The first one seals. There is always one: without keys it gives the group's mark.
+    /// The first secret is used for encryption. Never empty: without keys, one secret provides the
+    /// group's mark.
     all: Vec<Secret>,
 }
 
-/// What the keys of all members are derived from.
+/// The secret from which the keys of all members are derived.
 pub(super) struct Secret {
     pub(super) mark: [u8; MARK],
     source: Prk,
@@ -36,7 +38,7 @@ impl Secrets {
         secrets
     }
 
-    /// Takes up what operators have done with the keys.
+    /// Derives the secrets again if the keyring has changed.
     pub(super) fn renew(&mut self) {
         let changes = self.ring.changes();
         if changes != self.changes {
@@ -55,13 +57,13 @@ impl Secrets {
         }
     }
 
-    /// The one that seals.
+    /// The secret used for encryption.
     pub(super) fn first(&self) -> &Secret {
         &self.all[0]
     }
 
-    /// The one that has sealed a datagram. `None` if it is of another group, or its key is not
-    /// here.
+    /// The secret that a datagram was encrypted with. `None` if the datagram is from another group,
+    /// or its key is not installed.
     pub(super) fn of(&self, header: &Header) -> Option<&Secret> {
         let is_of = |secret: &&Secret| header.form == self.form && header.mark == secret.mark;
         self.all.iter().find(is_of)
@@ -77,7 +79,7 @@ impl Secret {
         Secret { mark, source }
     }
 
-    /// The key that seals a datagram with this header.
+    /// Derives the key for a datagram with this header.
     pub(super) fn key(&self, header: &Header) -> LessSafeKey {
         let numbers =
             [header.sender.0, header.start.incarnation, header.start.salt, era(header.counter)];
@@ -88,7 +90,7 @@ impl Secret {
     }
 }
 
-/// Which of its keys a member uses for a datagram.
+/// The index of the derived key that a member uses for the datagram with this counter.
 pub(super) fn era(counter: u64) -> u64 {
     counter >> 23
 }

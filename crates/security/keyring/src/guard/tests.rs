@@ -1,4 +1,4 @@
-//! Two members, and what may happen to datagrams between them.
+//! Tests of datagrams between two members, including loss, corruption and replay.
 
 use super::window::SPAN;
 use super::{Guard, HEADER, OVERHEAD_MAX, Refusal, Refused, Start};
@@ -19,7 +19,7 @@ fn sealed(guard: &mut Guard, message: &[u8]) -> Vec<u8> {
     datagram
 }
 
-/// What the guard finds in a datagram. The datagram stays as it is.
+/// Decrypts a copy of the datagram, and returns its sender and message.
 fn open(guard: &mut Guard, datagram: &[u8]) -> Result<(u64, Vec<u8>), Refusal> {
     let mut copy = datagram.to_vec();
     let opened = guard.open(&mut copy)?;
@@ -144,8 +144,8 @@ fn a_key_ends_before_it_is_worn() {
     assert_eq!(keys, BTreeSet::from([0, 1]));
 }
 
-/// Datagrams are lost, doubled, reordered, damaged and mixed with garbage. Each counts at most
-/// once, and no later than `SPAN` others each counts.
+/// Datagrams are lost, duplicated, reordered, corrupted and mixed with garbage. Each is accepted at
+/// most once, and is always accepted if it is less than `SPAN` datagrams late.
 #[test]
 fn each_datagram_counts_once_whatever_the_network_does() {
     for seed in 0..200 {

@@ -1,12 +1,12 @@
-//! Which datagrams of a sender have come.
+//! The anti-replay window, which tracks the datagrams received from one sender.
 //!
-//! Source: RFC 6479, "IPsec Anti-Replay Algorithm without Bit Shifting". Deviation: none but names.
+//! Source: RFC 6479, "IPsec Anti-Replay Algorithm without Bit Shifting". Only the names differ.
 
-/// Remembers the last counters of one sender, and takes all that are older for known.
+/// Tracks the recent counters of one sender, and treats all older counters as already received.
 #[derive(Clone, Debug)]
 pub(super) struct Window {
     highest: u64,
-    /// A bit for each counter. Those of a word are forgotten when a higher counter needs it.
+    /// One bit per counter. A word is cleared when it is reused for higher counters.
     seen: [u64; WORDS],
 }
 
@@ -15,17 +15,17 @@ impl Window {
         Window { highest: 0, seen: [0; WORDS] }
     }
 
-    /// Whether a datagram with this counter has not come yet.
+    /// Whether no datagram with this counter has been received yet.
     pub(super) fn is_new(&self, counter: u64) -> bool {
         counter > self.highest
             || self.highest - counter < SPAN && self.seen[word(counter)] & bit(counter) == 0
     }
 
-    /// Remembers a counter that is new.
+    /// Records a new counter.
     pub(super) fn note(&mut self, counter: u64) {
         if counter > self.highest {
             let (last, next) = (self.highest / 64, counter / 64);
-            // After a great leap each word is cleared once.
+            // After a large jump, each word is cleared only once.
             for number in last + 1..=next.min(last + WORDS as u64) {
                 self.seen[number as usize % WORDS] = 0;
             }
@@ -44,6 +44,6 @@ fn bit(counter: u64) -> u64 {
 }
 
 const WORDS: usize = 64;
-/// How far a datagram may be behind the newest one. Networks reorder by some tens; this is also
-/// enough if one of two sockets is read later than the other.
+/// How far a datagram may lag behind the newest one. Networks reorder by tens of datagrams, and
+/// this span also suffices if one of two sockets is read later than the other.
 pub(super) const SPAN: u64 = (WORDS as u64 - 1) * 64;

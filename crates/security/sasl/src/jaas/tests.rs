@@ -1,4 +1,4 @@
-//! What Java 17 reads in these files, and which it refuses.
+//! Tests that files are parsed, or rejected, as by Java 17.
 
 use super::{Jaas, Mechanism};
 use proptest::prelude::*;

@@ -1,10 +1,10 @@
-//! The words and signs of a JAAS file, as Java's `StreamTokenizer` cuts them.
+//! Tokenizes a JAAS file as Java's `StreamTokenizer` does.
 
 use super::JaasError;
 use std::iter::Peekable;
 use std::str::Chars;
 
-/// A word or a sign.
+/// A word or a punctuation mark.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Token {
     /// A word, or a text in double quotes.
@@ -17,7 +17,7 @@ pub(super) enum Token {
     End,
 }
 
-/// A file, of which the next token is known.
+/// A tokenizer with one token of lookahead.
 pub(super) struct Tokens<'a> {
     rest: Peekable<Chars<'a>>,
     /// The line of `next`.
@@ -33,7 +33,7 @@ impl<'a> Tokens<'a> {
         Ok(tokens)
     }
 
-    /// Takes a word. `what` says which, for the error.
+    /// Consumes a word. `what` describes the expected word for the error message.
     pub(super) fn word(&mut self, what: &str) -> Result<String, JaasError> {
         let found = std::mem::replace(&mut self.next, Token::End);
         if let Token::Word(word) = found {
@@ -74,7 +74,7 @@ impl<'a> Tokens<'a> {
         Ok(())
     }
 
-    /// Passes white space and comments. A single slash begins a comment too.
+    /// Skips whitespace and comments. A single slash also begins a comment.
     fn skip_space(&mut self) -> Result<(), JaasError> {
         while let Some(letter) = self.rest.next_if(|letter| *letter <= ' ' || *letter == '/') {
             match letter {
@@ -138,7 +138,7 @@ impl<'a> Tokens<'a> {
 }
 
 impl Token {
-    /// What errors call it. Words may be secrets.
+    /// The name of the token in error messages. Words are not shown, because they may be secrets.
     fn name(&self) -> &'static str {
         match self {
             Token::Word(_) => "a word",

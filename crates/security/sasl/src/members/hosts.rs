@@ -1,24 +1,24 @@
-//! The hosts of an ensemble's members, by which tickets are told from those of others.
+//! The hosts of an ensemble's members, which distinguish member principals from other principals.
 //!
-//! Everybody with a ticket can prove who it is. Only a principal `service/host@REALM` of a member's
-//! host is let in, whatever its service and realm are, as in ZooKeeper. Deviation: the hosts follow
-//! reconfigurations, and the case of their names makes no difference.
+//! Any holder of a ticket can authenticate. As in ZooKeeper, only a principal `service/host@REALM`
+//! with a member's host is authorized, regardless of its service and realm. Deviation: the set of
+//! hosts follows reconfigurations, and host names are case-insensitive.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, PoisonError, RwLock};
 
-/// The hosts of the members as the configuration names them. Clones share them.
+/// The member hosts as named in the configuration. Clones share the same set.
 #[derive(Clone, Debug, Default)]
 pub struct Hosts(Arc<RwLock<BTreeSet<String>>>);
 
 impl Hosts {
-    /// Takes these in place of those before.
+    /// Replaces the set of hosts.
     pub fn replace<'h>(&self, hosts: impl IntoIterator<Item = &'h str>) {
         let hosts = hosts.into_iter().map(str::to_lowercase).collect();
         *self.0.write().unwrap_or_else(PoisonError::into_inner) = hosts;
     }
 
-    /// Whether the principal is one of a member.
+    /// Whether the principal belongs to a member.
     #[must_use]
     pub fn admit(&self, principal: &str) -> bool {
         let mut parts = principal.split(['/', '@']);

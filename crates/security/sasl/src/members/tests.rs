@@ -1,4 +1,4 @@
-//! Both sides of a login between members, over streams that are cut anywhere.
+//! Tests of both sides of authentication between members, over arbitrarily fragmented streams.
 
 use super::{Accepting, Dialling, Next, NoLogin};
 use crate::{Acceptor, Accounts, BETWEEN_SERVERS, Client, Password};
@@ -14,7 +14,8 @@ fn dialling(password: &str) -> (Dialling, Vec<u8>) {
     Dialling::new(Box::new(Client::new(BETWEEN_SERVERS, "member", password, [1; 16])))
 }
 
-/// Gives the bytes in pieces of this size; what the side does at the end, and what it has sent.
+/// Feeds the bytes in chunks of `size`. Returns whether the side has finished, and the bytes that
+/// it sent.
 fn feed(
     step: &mut dyn FnMut(&mut Vec<u8>) -> Result<Next, NoLogin>,
     inbound: &mut Vec<u8>,
@@ -36,7 +37,7 @@ fn feed(
     Ok((false, sent))
 }
 
-/// Whether both sides are through.
+/// Runs an exchange, and returns whether each side has finished.
 fn log_in(password: &str, required: bool, size: usize) -> Result<[bool; 2], NoLogin> {
     let mut accepting = accepting(required);
     let (mut dialling, mut to_accepting) = dialling(password);

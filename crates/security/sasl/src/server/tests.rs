@@ -1,4 +1,4 @@
-//! Both sides of a login together, and a server that is told nonsense.
+//! Tests of client and server together, and of a server that receives invalid tokens.
 
 use super::{Accepted, Acceptor, Accounts, Answer, Refused};
 use crate::{BETWEEN_SERVERS, CLIENTS, Client, ClientError, Initiator, Password, Reply, Service};
@@ -10,7 +10,7 @@ fn accounts(service: Service, user: &str, password: &str) -> Accounts {
     Accounts::new(service, [(user.to_owned(), Password::new(password))].into(), SECRET)
 }
 
-/// Carries the tokens of a login between the two sides; the user if it succeeds.
+/// Relays the tokens between the two sides, and returns the user on success.
 fn log_in(client: &mut Client, accounts: &Accounts, number: u128) -> Result<String, Refused> {
     let mut login = accounts.begin(number);
     let mut token = client.first_token();
@@ -121,7 +121,8 @@ proptest! {
         let Ok(Reply::Send(mut token)) = client.step(&challenge) else { panic!() };
         let at = at.index(token.len());
         token[at] ^= flip;
-        // Names are read in any case, and without charset and qop the meaning is the same.
+        // Directive names are case-insensitive, and omitting charset or qop does not change the
+        // meaning.
         let is_of_no_account = at < b"charset=utf-8,".len() || at >= token.len() - b",qop=auth".len();
         let is_accepted = matches!(login.step(&token), Ok(Answer::Accepted(_)));
         prop_assert!(!is_accepted || is_of_no_account || flip == 0x20);

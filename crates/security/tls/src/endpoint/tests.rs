@@ -15,7 +15,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex};
 
 const HERE: std::net::IpAddr = std::net::IpAddr::V4(std::net::Ipv4Addr::LOCALHOST);
 
-/// An authority, and a folder for what it signs.
+/// A test CA, and a directory for the certificates that it signs.
 pub(crate) struct Authority {
     folder: TempDir,
     pub(crate) issuer: CertifiedIssuer<'static, KeyPair>,
@@ -60,7 +60,7 @@ fn testdata(name: &str) -> Option<Store> {
     Some(Store { password: Password::Text("quorate".to_owned()), ..Store::at(path) })
 }
 
-/// Connects the two, sends a byte each way, and returns what each side says of it.
+/// Connects client and server, sends a byte each way, and returns the result on each side as text.
 pub(crate) async fn meet(server: &Server, client: &Client, host: &str) -> (String, String) {
     let (ours, theirs) = duplex(1 << 16);
     let accept = async {

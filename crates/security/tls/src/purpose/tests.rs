@@ -1,4 +1,4 @@
-//! Handshakes with chains in which a certificate is used for what it may not do.
+//! Handshakes with chains in which a certificate is used for a purpose that it does not allow.
 
 use crate::endpoint::tests::meet;
 use crate::{Client, ClientAuth, Options, Server, Store};
@@ -45,7 +45,8 @@ fn chain(changes: &[Change]) -> Vec<Holder> {
     chain
 }
 
-/// The verdicts on a client and on a server with this key store, by a side that trusts `trusted`.
+/// The handshake results for a client and for a server with this key store, as seen by a peer that
+/// trusts `trusted`.
 async fn verdicts(key_store: &str, trusted: &str) -> [String; 2] {
     let directory = tempfile::tempdir().unwrap();
     let store = |name: &str, text: &str| {
@@ -66,7 +67,7 @@ async fn verdicts(key_store: &str, trusted: &str) -> [String; 2] {
     [on_client, on_server]
 }
 
-/// The verdicts on a chain whose last certificate is in the trust store.
+/// The handshake results for a chain whose last certificate is in the trust store.
 async fn verdicts_on(changes: &[Change]) -> [String; 2] {
     let chain = chain(changes);
     let certificates: String = chain.iter().map(Holder::pem).collect();

@@ -1,6 +1,7 @@
-//! Remembers answers until they end, and lets all that want the same one wait for one question.
+//! Caches results until they expire, and coalesces concurrent requests for the same key into one
+//! query.
 //!
-//! Guarantee: the lock is held for a look into the table only, never while somebody is asked.
+//! The lock is held only for a table lookup, never during a query.
 
 use rustls::pki_types::UnixTime;
 use std::collections::BTreeMap;
@@ -8,14 +9,14 @@ use std::sync::{Mutex, PoisonError};
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 
-/// Answers by what was asked.
+/// Cached and pending results, by query.
 #[derive(Debug)]
 pub(crate) struct Answers<T> {
     known: Mutex<BTreeMap<Vec<u8>, Waiting<T>>>,
     max: usize,
 }
 
-/// An answer, and the second since 1970 until which it counts.
+/// A result, and the Unix time in seconds until which it is valid.
 #[derive(Clone, Debug)]
 pub(crate) struct Answer<T> {
     pub(crate) value: T,
@@ -25,13 +26,13 @@ pub(crate) struct Answer<T> {
 type Waiting<T> = watch::Receiver<Option<Answer<T>>>;
 
 impl<T: Clone + Send + Sync + 'static> Answers<T> {
-    /// Remembers at most so many.
+    /// Creates a cache with at most `max` entries.
     pub(crate) fn new(max: usize) -> Answers<T> {
         Answers { known: Mutex::default(), max }
     }
 
-    /// The answer to this question; `None` if the threads end before it comes. If nobody waits for
-    /// it any more, `ask` goes on for those who want the answer later.
+    /// The result of this query; `None` if the runtime shuts down first. If all callers stop
+    /// waiting, `ask` still completes, so that later callers get the cached result.
     pub(crate) async fn get(
         &self,
         question: Vec<u8>,
@@ -69,7 +70,7 @@ impl<T: Clone + Send + Sync + 'static> Answers<T> {
     }
 }
 
-/// Whether it is still an answer, or will become one.
+/// Whether the entry is still valid, or its query is still in flight.
 fn counts<T>(waiting: &Waiting<T>, now: u64) -> bool {
     match &*waiting.borrow() {
         Some(answer) => now < answer.until,
@@ -77,7 +78,7 @@ fn counts<T>(waiting: &Waiting<T>, now: u64) -> bool {
     }
 }
 
-/// When the answer ends; that of a question under way never does.
+/// When the entry expires. An entry whose query is in flight never expires.
 fn end<T>(waiting: &Waiting<T>) -> u64 {
     waiting.borrow().as_ref().map_or(u64::MAX, |answer| answer.until)
 }

@@ -1,17 +1,17 @@
-//! Asks an HTTP server one question, for answers that are signed and need no encryption.
+//! A minimal HTTP client for single requests whose responses are signed and need no encryption.
 //!
-//! It speaks HTTP/1.0, which asks for a plain body and the end of the connection; responders take it
-//! from OpenSSL, too. Redirections are not followed: only an address that an authority has signed is
-//! connected to.
+//! It uses HTTP/1.0, which implies an unchunked body and a closed connection afterwards. Responders
+//! accept it, because OpenSSL uses it too. Redirects are not followed, so that it connects only to
+//! URLs that a CA has signed.
 
 use std::io;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-/// An address of the form `http://host:port/path`.
+/// A URL of the form `http://host:port/path`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Address {
-    /// The host as the request names it.
+    /// The value of the `Host` header.
     authority: String,
     host: String,
     port: u16,
@@ -19,9 +19,9 @@ pub(crate) struct Address {
 }
 
 impl Address {
-    /// Takes the address apart; `None` if it is no such address.
+    /// Parses the URL; `None` if it does not have that form.
     pub(crate) fn parse(text: &str) -> Option<Address> {
-        // Anything else could end a line of the request and begin another.
+        // Other characters could inject a line into the request.
         if !text.bytes().all(|byte| byte.is_ascii_graphic()) {
             return None;
         }
@@ -48,11 +48,11 @@ impl Address {
         is_named.then(|| Address { authority: authority.into(), host: host.into(), port, path })
     }
 
-    /// Sends the question, or asks for the document at the address, and returns the body of the
-    /// answer. The caller limits the time.
+    /// Sends `question` by POST, or a GET request if it is `None`, and returns the response body.
+    /// The caller must apply a timeout.
     ///
     /// # Errors
-    /// If the connection fails, or there is no good answer of at most so many bytes.
+    /// If the connection fails, or there is no successful response of at most `size_max` bytes.
     pub(crate) async fn ask(
         &self,
         question: Option<&[u8]>,
@@ -102,8 +102,8 @@ async fn body(stream: &mut (impl AsyncRead + Unpin), size_max: usize) -> io::Res
     Ok(bytes)
 }
 
-/// The size of the headers, and the size of the body if they say it. `None` if they have not come
-/// whole.
+/// The size of the headers, and the content length if they specify it. `None` if the headers are
+/// incomplete.
 fn head(bytes: &[u8]) -> io::Result<Option<(usize, Option<usize>)>> {
     let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
     let mut response = httparse::Response::new(&mut headers);
@@ -130,7 +130,7 @@ fn invalid(cause: &str) -> io::Error {
 }
 
 const SCHEME: &str = "http://";
-/// Real answers have a few hundred bytes of headers.
+/// Real responses have a few hundred bytes of headers.
 const HEAD_SIZE_MAX: usize = 16 << 10;
 const HEADERS_MAX: usize = 64;
 

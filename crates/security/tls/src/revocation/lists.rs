@@ -1,7 +1,7 @@
-//! Judges a certificate by a revocation list (RFC 5280, 5 and 6.3).
+//! Checks a certificate against a certificate revocation list (CRL; RFC 5280, 5 and 6.3).
 //!
-//! Guarantee: a list counts only if the certificate's issuer has signed it, if it is made for such
-//! certificates, and if today is within its dates.
+//! A CRL is used only if the certificate's issuer signed it, its scope covers the certificate, and
+//! the current time is within its validity period.
 
 use super::answers::Answer;
 use super::{BRIEFLY, LIST_KEPT, SKEW, Verdict, uri};
@@ -13,10 +13,10 @@ use webpki::BorrowedCertRevocationList;
 use x509_parser::extensions::DistributionPointName;
 use x509_parser::prelude::{FromDer, ParsedExtension, X509Certificate};
 
-/// What the lists of a file say of a certificate.
+/// The status of a certificate according to the CRLs of a file.
 ///
 /// # Errors
-/// If none counts for it.
+/// If none of the CRLs applies to the certificate.
 pub(crate) fn judge_by_all(
     lists: &[CertificateRevocationListDer<'_>],
     link: &Link,
@@ -33,10 +33,10 @@ pub(crate) fn judge_by_all(
     Err(cause)
 }
 
-/// What a list says of a certificate.
+/// The status of a certificate according to one CRL.
 ///
 /// # Errors
-/// Why the list does not count for it.
+/// Why the CRL cannot be used for the certificate.
 pub(crate) fn judge(list: &[u8], link: &Link, now: u64) -> Result<Answer<Verdict>, String> {
     let parsed = BorrowedCertRevocationList::from_der(list)
         .map_err(|error| format!("it cannot be read as a revocation list: {error:?}"))?;
@@ -64,11 +64,12 @@ pub(crate) fn judge(list: &[u8], link: &Link, now: u64) -> Result<Answer<Verdict
             Verdict::Revoked(format!("{since}{}", reason.unwrap_or_default()))
         }
     };
-    // Authorities make new lists long before the old ones end.
+    // Limit the cache time, because CAs publish new CRLs long before the old ones expire.
     Ok(Answer { value, until: end.clamp(now + BRIEFLY, now + LIST_KEPT) })
 }
 
-/// The end of a list that counts today and that the issuer has signed.
+/// Verifies that the issuer signed the CRL and that it is currently valid, and returns its expiry
+/// time.
 fn end_of_signed(list: &[u8], link: &Link, now: u64) -> Result<u64, String> {
     let unreadable = |error: der::Error| format!("it cannot be read: {error}");
     let signed = Signed::from_der(list).map_err(unreadable)?;
@@ -87,8 +88,8 @@ fn end_of_signed(list: &[u8], link: &Link, now: u64) -> Result<u64, String> {
     Ok(end.unix_duration().as_secs())
 }
 
-/// Whether a list with this scope is the one that the certificate names. An authority may split its
-/// list, and a part of it would say "good" of everything in the others.
+/// Whether a CRL with this scope is the one that the certificate names. A CA may partition its CRL,
+/// and one partition would report all certificates of the other partitions as good.
 fn covers(scope: &[u8], certificate: &X509Certificate<'_>) -> der::Result<bool> {
     let scope = Scope::from_der(scope)?;
     if scope.own_only && certificate.is_ca() || scope.authorities_only && !certificate.is_ca() {
@@ -99,7 +100,7 @@ fn covers(scope: &[u8], certificate: &X509Certificate<'_>) -> der::Result<bool> 
     Ok(addresses.iter().any(|address| names.contains(&address.as_bytes())))
 }
 
-/// Where a certificate says that its lists are.
+/// The CRL distribution point URLs of a certificate.
 pub(crate) fn addresses(certificate: &CertificateDer<'_>) -> Vec<String> {
     let parsed = X509Certificate::from_der(certificate);
     parsed.map_or_else(|_| Vec::new(), |(_, certificate)| addresses_in(&certificate))
@@ -111,7 +112,7 @@ fn addresses_in(certificate: &X509Certificate<'_>) -> Vec<String> {
         let ParsedExtension::CRLDistributionPoints(points) = extension.parsed_extension() else {
             continue;
         };
-        // Points with reasons or another issuer have only a part of what is needed.
+        // Distribution points with reasons or a different issuer provide only partial information.
         for point in points.iter().filter(|p| p.reasons.is_none() && p.crl_issuer.is_none()) {
             let Some(DistributionPointName::FullName(names)) = &point.distribution_point else {
                 continue;
@@ -122,7 +123,7 @@ fn addresses_in(certificate: &X509Certificate<'_>) -> Vec<String> {
     addresses
 }
 
-/// The dates, from what is signed: when the list was made, and when the next one comes.
+/// The `thisUpdate` and `nextUpdate` dates from the signed part of a CRL.
 fn dates(signed: AnyRef<'_>) -> der::Result<(DateTime, Option<DateTime>)> {
     let mut reader = SliceReader::new(signed.value())?;
     let _version = Option::<u8>::decode(&mut reader)?;
@@ -149,11 +150,11 @@ impl Time {
     }
 }
 
-/// Reads what this module reads of a list, and returns how many addresses the list has. For the
-/// fuzzer.
+/// Parses the parts of a CRL that this module uses, and returns the number of its distribution
+/// point names. For the fuzzer.
 ///
 /// # Errors
-/// If it is no list.
+/// If the bytes are not a CRL.
 pub fn revocation_list(bytes: &[u8]) -> der::Result<usize> {
     dates(Signed::from_der(bytes)?.data)?;
     let list = BorrowedCertRevocationList::from_der(bytes).map(webpki::CertRevocationList::from);
@@ -162,7 +163,8 @@ pub fn revocation_list(bytes: &[u8]) -> der::Result<usize> {
     Ok(Scope::from_der(scope)?.names()?.map_or(0, |names| names.len()))
 }
 
-/// For which certificates a list is. Those with other fields are refused before.
+/// The scope of a CRL (its issuing distribution point). CRLs with other fields are rejected
+/// earlier.
 #[derive(Sequence)]
 struct Scope<'a> {
     #[asn1(context_specific = "0", tag_mode = "EXPLICIT", optional = "true")]
@@ -174,7 +176,7 @@ struct Scope<'a> {
 }
 
 impl<'a> Scope<'a> {
-    /// The addresses of the list, if it is one for these only.
+    /// The distribution point names, if the CRL is restricted to them.
     fn names(&self) -> der::Result<Option<Vec<&'a [u8]>>> {
         let Some(list) = &self.names else { return Ok(None) };
         let mut reader = SliceReader::new(list.value())?;
@@ -186,5 +188,5 @@ impl<'a> Scope<'a> {
     }
 }
 
-/// The cause that says the least, since a file has the lists of several authorities.
+/// The least informative error, because a file holds the CRLs of several CAs.
 const OTHER_ISSUER: &str = "it is the list of another authority";

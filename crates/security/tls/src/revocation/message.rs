@@ -1,6 +1,6 @@
-//! The messages of OCSP (RFC 6960): a question about one certificate, and the answer.
+//! OCSP messages (RFC 6960): a request about one certificate, and the response.
 //!
-//! What is read here is only taken apart; [`super::ocsp`] decides whether it counts.
+//! This module only encodes and parses them. [`super::ocsp`] validates the response.
 
 use crate::link::Signed;
 use der::asn1::{AnyRef, GeneralizedTime, Null, ObjectIdentifier, OctetStringRef};
@@ -23,7 +23,7 @@ pub(crate) struct Asked<'a> {
     pub(crate) id: CertificateId<'a>,
 }
 
-/// Which certificate is meant: hashes of its issuer's name and key, and its serial number.
+/// Identifies a certificate by the hashes of its issuer's name and key, and its serial number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Sequence)]
 pub(crate) struct CertificateId<'a> {
     pub(crate) hash: Algorithm<'a>,
@@ -46,7 +46,7 @@ pub(crate) struct Extension<'a> {
     pub(crate) value: &'a OctetStringRef,
 }
 
-/// The request about one certificate. The nonce shows that the answer is not an old one.
+/// Encodes a request about one certificate. The nonce protects against replayed responses.
 pub(crate) fn request(id: CertificateId<'_>, nonce: &[u8]) -> der::Result<Vec<u8>> {
     let nonce = OctetStringRef::new(nonce)?.to_der()?;
     let nonce = Extension { id: NONCE, is_critical: false, value: OctetStringRef::new(&nonce)? };
@@ -54,7 +54,7 @@ pub(crate) fn request(id: CertificateId<'_>, nonce: &[u8]) -> der::Result<Vec<u8
     Request { body }.to_der()
 }
 
-/// The envelope of an answer.
+/// The envelope of a response.
 #[derive(Debug, PartialEq, Eq, Sequence)]
 pub(crate) struct Response<'a> {
     pub(crate) status: ResponseStatus,
@@ -62,7 +62,7 @@ pub(crate) struct Response<'a> {
     pub(crate) content: Option<Content<'a>>,
 }
 
-/// Whether the responder answers at all.
+/// Whether the responder could process the request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Enumerated)]
 #[asn1(type = "ENUMERATED")]
 #[repr(u8)]
@@ -81,12 +81,12 @@ pub(crate) struct Content<'a> {
     pub(crate) bytes: &'a OctetStringRef,
 }
 
-/// The answer itself, which is signed.
+/// The signed part of a response.
 #[derive(Debug, PartialEq, Eq, Sequence)]
 pub(crate) struct Data<'a> {
     #[asn1(context_specific = "0", tag_mode = "EXPLICIT", default = "Default::default")]
     pub(crate) version: u8,
-    /// The name or the key of the signer. The signature says more.
+    /// The name or key of the signer. Unused, because the signature is authoritative.
     pub(crate) responder: AnyRef<'a>,
     pub(crate) made: GeneralizedTime,
     pub(crate) statuses: Vec<Status<'a>>,
@@ -94,7 +94,7 @@ pub(crate) struct Data<'a> {
     pub(crate) extensions: Option<Vec<Extension<'a>>>,
 }
 
-/// What is known of one certificate.
+/// The status of one certificate.
 #[derive(Debug, PartialEq, Eq, Sequence)]
 pub(crate) struct Status<'a> {
     pub(crate) id: CertificateId<'a>,
@@ -140,14 +140,14 @@ pub(crate) enum Reason {
     AttributeAuthorityCompromise = 10,
 }
 
-/// Takes an answer apart in all of its layers, and returns how many certificates it speaks of. For
-/// the fuzzer: what was read must encode to what reads the same.
+/// Parses all layers of a response, and returns the number of certificate statuses in it. For the
+/// fuzzer: each parsed layer must re-encode without growing.
 ///
 /// # Errors
-/// If it is no answer with content.
+/// If the bytes are not a valid response.
 ///
 /// # Panics
-/// If it does not encode to the same.
+/// If a layer fails to re-encode, or grows.
 pub fn ocsp_statuses(bytes: &[u8]) -> der::Result<usize> {
     fn same<'a, T: Decode<'a, Error = der::Error> + Encode>(bytes: &'a [u8]) -> der::Result<T> {
         let value = T::from_der(bytes)?;
@@ -162,8 +162,8 @@ pub fn ocsp_statuses(bytes: &[u8]) -> der::Result<usize> {
     Ok(same::<Data<'_>>(&data)?.statuses.len())
 }
 
-/// The extension that a responder repeats.
+/// The nonce extension, which a responder echoes.
 pub(crate) const NONCE: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.3.6.1.5.5.7.48.1.2");
-/// The only kind of answer that there is.
+/// The basic response type, the only one in use.
 pub(crate) const BASIC: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.3.6.1.5.5.7.48.1.1");
 pub(crate) const SHA1: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.3.14.3.2.26");

@@ -1,8 +1,8 @@
-//! Asks whether one certificate is revoked, and judges the answer (RFC 6960).
+//! Builds the OCSP request for one certificate, and validates the response (RFC 6960).
 //!
-//! Guarantee: an answer counts only if the certificate's issuer has signed it, or somebody to whom
-//! the issuer has given that right, if it is about this certificate, and if today is within its
-//! dates. What is wrong with any other becomes a text for the operator.
+//! A response is used only if it is signed by the certificate's issuer or by a responder that the
+//! issuer has authorized, it is about this certificate, and the current time is within its validity
+//! period. Any other response results in an error message for the operator.
 
 use super::answers::Answer;
 use super::message::{
@@ -17,7 +17,7 @@ use rustls::pki_types::{CertificateDer, UnixTime};
 use sha1::{Digest, Sha1};
 use x509_parser::prelude::{FromDer, ParsedExtension, X509Certificate};
 
-/// A question about one certificate.
+/// An OCSP request about one certificate.
 #[derive(Clone, Debug)]
 pub(crate) struct Question {
     link: Link,
@@ -28,7 +28,7 @@ pub(crate) struct Question {
 }
 
 impl Question {
-    /// A question about this certificate. The nonce is random.
+    /// Creates a request about this certificate. `nonce` must be random.
     pub(crate) fn about(link: Link, nonce: [u8; 16]) -> der::Result<Question> {
         let parsed = X509Certificate::from_der(&link.certificate);
         let (_, certificate) = parsed.map_err(|_| Tag::Sequence.value_error())?;
@@ -41,20 +41,20 @@ impl Question {
         })
     }
 
-    /// The question as a responder takes it.
+    /// The DER encoding of the request.
     pub(crate) fn encode(&self) -> der::Result<Vec<u8>> {
         request(self.id()?, &self.nonce)
     }
 
-    /// What makes it the same question as another.
+    /// The cache key, which is equal for requests about the same certificate.
     pub(crate) fn key(&self) -> Vec<u8> {
         [&self.issuer_name[..], &self.issuer_key, &self.serial].concat()
     }
 
-    /// What the answer of a responder says at this time.
+    /// Validates a response at time `now`, and returns the certificate's status.
     ///
     /// # Errors
-    /// Why it does not count.
+    /// Why the response cannot be used.
     pub(crate) fn judge(&self, answer: &[u8], now: UnixTime) -> Result<Answer<Verdict>, String> {
         let unreadable = |error: der::Error| format!("its answer cannot be read: {error}");
         let response = Response::from_der(answer).map_err(unreadable)?;
@@ -95,7 +95,7 @@ impl Question {
         self.link.is_by_issuer(signature) || certificates.take(SIGNERS_MAX).any(is_delegate)
     }
 
-    /// A responder may answer without the nonce, as those do that sign their answers beforehand.
+    /// A response may omit the nonce, as pre-signed responses do.
     fn check_nonce(&self, data: &Data<'_>) -> Result<(), String> {
         let nonce = data.extensions.iter().flatten().find(|extension| extension.id == NONCE);
         let is_other = nonce.is_some_and(|nonce| {
@@ -107,7 +107,8 @@ impl Question {
 }
 
 impl CertificateId<'_> {
-    /// Whether both mean one certificate. The parameters of the hash are written in two ways.
+    /// Whether both identify the same certificate. The hash parameters are ignored, because they
+    /// have two encodings.
     fn means(&self, other: &CertificateId<'_>) -> bool {
         self.hash.id == other.hash.id
             && self.issuer_name == other.issuer_name
@@ -122,7 +123,8 @@ fn verdict(status: &Status<'_>, now: u64) -> Result<Answer<Verdict>, String> {
         let begin = status.this_update.to_date_time();
         return Err(format!("its answer counts only from {begin} on: is a clock wrong?"));
     }
-    // Without an end it is news, as long as it is no older than clocks differ.
+    // Without `nextUpdate`, a response is valid only as long as its age is within the allowed clock
+    // skew.
     let end = status.next_update.as_ref().unwrap_or(&status.this_update);
     if seconds(end) + SKEW < now {
         return Err(format!("its answer has expired at {}", end.to_date_time()));
@@ -138,7 +140,7 @@ fn verdict(status: &Status<'_>, now: u64) -> Result<Answer<Verdict>, String> {
     Ok(Answer { value, until: seconds(end).max(now + BRIEFLY) })
 }
 
-/// The first responder that a certificate names.
+/// The URL of the first OCSP responder in a certificate.
 pub(crate) fn responder(certificate: &CertificateDer<'_>) -> Option<String> {
     let (_, certificate) = X509Certificate::from_der(certificate).ok()?;
     certificate.extensions().iter().find_map(|extension| {
@@ -150,9 +152,10 @@ pub(crate) fn responder(certificate: &CertificateDer<'_>) -> Option<String> {
     })
 }
 
-/// Certificates of an answer that are tried as the signer's; there is one as a rule.
+/// The maximum number of certificates in a response that are tried as the signer. There is usually
+/// one.
 const SIGNERS_MAX: usize = 4;
-/// How a certificate names its responder, among other addresses.
+/// The access method that marks an OCSP responder among a certificate's other URLs.
 const BY_OCSP: &str = "1.3.6.1.5.5.7.48.1";
 const NOT_SIGNED: &str = "its answer is signed neither by the authority that signed the certificate, nor by somebody with \
      a certificate of that authority for signing such answers";

@@ -1,5 +1,5 @@
-//! Certificates that name a responder or a revocation list, and a server in this process that plays
-//! both.
+//! Tests with certificates that name an OCSP responder or a CRL, and an in-process server that
+//! provides both.
 
 use super::answers::Answer;
 use super::message::{
@@ -33,7 +33,7 @@ use std::time::Duration;
 
 type Change<'a> = &'a dyn Fn(&mut Data<'_>);
 
-/// Answers a request as this signer, with these certificates.
+/// Builds a response to a request, signed by `signer` and including `certificates`.
 fn answer(
     request: &[u8],
     signer: &KeyPair,
@@ -88,12 +88,12 @@ fn revoked() -> State {
     State::Revoked(Revoked { since: time(1_700_000_000), reason: Some(Reason::KeyCompromise) })
 }
 
-/// A question about a certificate of this authority.
+/// An OCSP request about a certificate of this CA.
 fn question(authority: &Authority) -> Question {
     Question::about(link(authority, |_| {}), [7; 16]).unwrap()
 }
 
-/// A certificate of this authority.
+/// A certificate of this CA.
 fn link(authority: &Authority, change: impl FnOnce(&mut CertificateParams)) -> Link {
     let key = KeyPair::generate().unwrap();
     let mut params = CertificateParams::new(["client".to_owned()]).unwrap();
@@ -224,7 +224,8 @@ proptest! {
     }
 }
 
-/// A server on loopback that answers every request in the same way, and counts them.
+/// An HTTP server on loopback that handles every request with the same function, and counts the
+/// requests.
 struct Place {
     address: String,
     asked: Arc<AtomicUsize>,
@@ -275,7 +276,7 @@ fn names_responder(address: &str) -> CustomExtension {
     CustomExtension::from_oid_content(&[1, 3, 6, 1, 5, 5, 7, 1, 1], element(0x30, &[&way]))
 }
 
-/// A server that asks in this way, and a client whose certificate names these places.
+/// A server with this revocation mode, and a client whose certificate names these URLs.
 fn sides(
     authority: &Authority,
     online: Online,
@@ -297,7 +298,7 @@ async fn says((server, client): &(Server, Client)) -> String {
     meet(server, client, "zk1.example").await.0
 }
 
-/// A responder that signs as this authority.
+/// An OCSP responder that signs as this CA.
 fn responder(authority: &Authority, state: fn() -> State) -> Place {
     let key = KeyPair::from_pem(&authority.issuer.key().serialize_pem()).unwrap();
     Place::open(move |request| answer(request, &key, &[], &|data| data.statuses[0].state = state()))
@@ -361,13 +362,13 @@ async fn a_server_is_asked_about_too_but_not_if_the_store_has_it() {
     assert_eq!(revoked.asked(), 1);
 }
 
-/// A place with a list of this authority that has these numbers.
+/// A server for a CRL of this CA that revokes these serial numbers.
 fn list(authority: &Authority, revoked: &[u64], expired: bool) -> Place {
     let list = signed_list(authority, revoked, expired, None);
     Place::open(move |_| list.clone())
 }
 
-/// `part` is the address of the part that it is of a list.
+/// Builds a signed CRL. For a partitioned CRL, `part` is its distribution point and scope.
 fn signed_list(
     authority: &Authority,
     revoked: &[u64],

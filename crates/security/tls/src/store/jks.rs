@@ -1,19 +1,20 @@
-//! Java's own key store format, version 1 and 2.
+//! JKS, Java's own key store format, versions 1 and 2.
 //!
 //! All numbers are big-endian. A header (magic, version, number of entries) is followed by the
-//! entries: private keys with their certificates, and trusted certificates. At the end stands a
-//! SHA-1 digest of the password and everything before it. A private key is encrypted with a stream
-//! of SHA-1 digests, each of the password and the digest before it, which begins with a salt.
+//! entries: private keys with their certificates, and trusted certificates. The file ends with a
+//! SHA-1 digest of the password and all preceding bytes. A private key is encrypted with a
+//! keystream of SHA-1 digests. Each digest covers the password and the previous digest, starting
+//! from a salt.
 //!
-//! Invariant: the digest is checked before an entry is read, and no length in the file makes the
-//! reader allocate more than the file has bytes.
+//! Invariant: the digest is verified before any entry is read, and no length field makes the reader
+//! allocate more than the size of the file.
 
 use super::{Contents, KeyEntry};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 use sha1::{Digest, Sha1};
 use x509_parser::asn1_rs::{Any, FromDer, OctetString, Sequence};
 
-/// Whether a file begins as one of this format does.
+/// Whether a file starts with the JKS magic number.
 pub(super) fn is_jks(bytes: &[u8]) -> bool {
     bytes.starts_with(&MAGIC)
 }
@@ -29,7 +30,7 @@ pub(super) fn read(bytes: &[u8], password: &str) -> Result<Contents, String> {
     read_body(body, &password)
 }
 
-/// Reads what the digest covers. `password` is in Java's form.
+/// Reads the part of the file that the digest covers. `password` is in UTF-16, as in Java.
 pub(super) fn read_body(body: &[u8], password: &[u8]) -> Result<Contents, String> {
     let mut input = Reader(body.strip_prefix(&MAGIC).ok_or("it is not a JKS file")?);
     let version = input.u32()?;
@@ -84,7 +85,7 @@ fn certificate(input: &mut Reader<'_>, version: u32) -> Result<CertificateDer<'s
     Ok(CertificateDer::from(input.take(size as usize)?.to_vec()))
 }
 
-/// Decrypts a private key. What comes out is PKCS#8.
+/// Decrypts a private key to PKCS#8.
 fn decrypt(protected: &[u8], password: &[u8]) -> Result<Vec<u8>, String> {
     let not_protected = |_| "it is not encrypted as JKS files are".to_owned();
     let (_, sequence) = Sequence::from_der(protected).map_err(not_protected)?;
@@ -104,7 +105,7 @@ fn decrypt(protected: &[u8], password: &[u8]) -> Result<Vec<u8>, String> {
     Ok(key)
 }
 
-/// The form in which Java digests a password.
+/// Encodes a password as Java does for digests: big-endian UTF-16.
 pub(super) fn utf_16(text: &str) -> Vec<u8> {
     text.encode_utf16().flat_map(u16::to_be_bytes).collect()
 }
@@ -124,7 +125,7 @@ impl<'a> Reader<'a> {
         Ok(u32::from_be_bytes(*number))
     }
 
-    /// A text with its length in two bytes before it.
+    /// Reads a string with a two-byte length prefix.
     fn text(&mut self) -> Result<&'a [u8], String> {
         let (size, rest) = self.0.split_first_chunk().ok_or(CUT_OFF)?;
         self.0 = rest;
@@ -133,7 +134,7 @@ impl<'a> Reader<'a> {
 }
 
 const MAGIC: [u8; 4] = [0xFE, 0xED, 0xFE, 0xED];
-/// Java digests this text with every file.
+/// Java includes this text in the digest of every file.
 const WHITENER: &[u8] = b"Mighty Aphrodite";
 const TAG_KEY: u32 = 1;
 const TAG_TRUSTED: u32 = 2;

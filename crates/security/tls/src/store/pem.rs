@@ -1,7 +1,8 @@
-//! Certificates and private keys as text between `BEGIN` and `END` markers.
+//! PEM: certificates and private keys as text between `BEGIN` and `END` markers.
 //!
-//! People concatenate such files, and paste them into other files. So the markers need no lines of
-//! their own, any text may stand between the blocks, and their order does not matter.
+//! Operators concatenate such files and paste them into other files. The markers therefore need not
+//! be on their own lines, any text may appear between blocks, and the order of blocks does not
+//! matter.
 
 use super::{Contents, KeyEntry};
 use base64::Engine;
@@ -18,7 +19,7 @@ use rustls::pki_types::{
 };
 use sha1::Sha1;
 
-/// Reads a whole file. Each private key gets all certificates.
+/// Reads a whole file. Each private key is paired with all certificates.
 pub(super) fn read(bytes: &[u8], password: &str) -> Result<Contents, String> {
     let (mut keys, mut trusted) = (Vec::new(), Vec::new());
     for (label, der) in pem_blocks(bytes)? {
@@ -41,7 +42,7 @@ pub(super) fn read(bytes: &[u8], password: &str) -> Result<Contents, String> {
 /// The label and the decoded content of each block of a PEM file.
 ///
 /// # Errors
-/// If a block is cut off or damaged.
+/// If a block is truncated or corrupt.
 pub fn pem_blocks(bytes: &[u8]) -> Result<Vec<(String, Vec<u8>)>, String> {
     let block = |text: &str| {
         let (label, rest) = text.split_once("-----").ok_or("a BEGIN line is cut off")?;
@@ -101,7 +102,7 @@ struct Scheme<'a> {
     parameters: AnyRef<'a>,
 }
 
-/// Each key is tried with each certificate.
+/// The limit on private keys per file, because each key is tried with each certificate.
 const KEYS_MAX: usize = 16;
 const WEAK_CIPHER: &str = "the private key is encrypted with a cipher other than AES and 3DES: \
      convert it with openssl pkcs8 -topk8 -v2 aes256";

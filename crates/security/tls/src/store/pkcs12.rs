@@ -1,7 +1,7 @@
 //! PKCS#12 files, as `keytool` and OpenSSL write them.
 //!
-//! A certificate counts as trusted only if it has the mark that Java gives to trusted ones, as in
-//! Java. OpenSSL sets that mark from version 3.2 on (`-jdktrust anyExtendedKeyUsage`).
+//! As in Java, a certificate is trusted only if it has Java's trust attribute. OpenSSL can set that
+//! attribute from version 3.2 on (`-jdktrust anyExtendedKeyUsage`).
 
 use super::{Contents, KeyEntry};
 use p12_keystore::{KeyStore, KeyStoreEntry, Pkcs12ImportPolicy};

@@ -1,4 +1,4 @@
-//! Stores of every format that `keytool` and OpenSSL have made, and damaged ones.
+//! Tests with stores of every format that `keytool` and OpenSSL created, and with corrupt stores.
 
 use super::{Contents, jks, pem, pkcs12, read};
 use base64::Engine;

@@ -1,4 +1,4 @@
-//! Configurations: texts, quorums, and what reconfigurations make of them.
+//! Tests of configurations: parsing and printing, quorums, and reconfiguration.
 
 use super::{Membership, table_order};
 use crate::ErrorCode;
@@ -12,7 +12,7 @@ fn read(text: &str) -> Membership {
     Membership::parse(text, &RULES).unwrap()
 }
 
-/// What is wrong with a text.
+/// The error message for an invalid text.
 fn wrong(text: &str) -> String {
     Membership::parse(text, &Rules::DEFAULT).unwrap_err().to_string()
 }
@@ -71,9 +71,9 @@ fn files_hold_sorted_lines() {
 fn ids_are_listed_in_the_order_of_a_hash_table() {
     assert_eq!(table_order([1, 2, 3, 17, 255].into_iter()), [1, 17, 2, 3, 255]);
     assert_eq!(table_order(0..13), (0..13).collect::<Vec<_>>());
-    // Those that share a place stay as they come.
+    // Ids in the same bucket keep their input order.
     assert_eq!(table_order([17, 1].into_iter()), [17, 1]);
-    // With twelve a table has sixteen places, with thirteen it has twice as many.
+    // A table has 16 buckets for twelve ids, and 32 for thirteen.
     assert_eq!(table_order((0..11).chain([16])), [0, 16, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10]);
     let thirteen: Vec<i64> = (0..12).chain([16]).collect();
     assert_eq!(table_order(thirteen.iter().copied()), thirteen);
@@ -155,12 +155,12 @@ fn more_than_half_of_the_groups_are_a_quorum() {
     let groups = read(GROUPS);
     assert!(groups.has_groups());
     assert_eq!([1, 2, 5, 6].map(|id| groups.weight(id)), [3, 1, 0, 0]);
-    // The third group weighs nothing, so that there are two, and both are needed.
+    // The third group has weight zero, so only two groups count, and both are needed.
     assert!(groups.is_quorum([1, 4]));
     assert!(!groups.is_quorum([1, 2, 3, 5]));
     assert!(!groups.is_quorum([2, 3, 4]));
     assert!(!groups.is_quorum([]));
-    // An observer's weight counts in its group, and its word does not.
+    // An observer's weight counts toward its group's total, but its acknowledgement does not count.
     let odd = read(
         "server.1=a:2:3\nserver.2=b:2:3\nserver.3=c:2:3:observer\n\
                     group.1=1:2:3\nweight.3=2",
@@ -199,7 +199,7 @@ fn members_join_and_leave() {
          version=100000000"
     );
     assert_eq!(next.server(4).unwrap().role(), PeerType::Observer);
-    // Whoever leaves makes room for a joiner first.
+    // Leaving members are removed first, so a joiner can reuse their addresses.
     assert!(change("server.4=c:2888:3888;2181", "3").is_ok());
     assert_eq!(read(THREE).with_joiners_leavers(None, None, &RULES), Ok(read(THREE)));
 }

@@ -1,5 +1,5 @@
-//! What a reference ensemble says, recorded: it decodes, means what it should, and encodes to the
-//! same bytes. `testdata/quorum/README.md` says how it was recorded.
+//! Tests on traffic recorded from a ZooKeeper ensemble: it must decode to the expected values and
+//! re-encode to the same bytes. `testdata/quorum/README.md` describes how it was recorded.
 
 use super::*;
 
@@ -38,7 +38,7 @@ fn transcript(mut stream: &[u8]) -> Vec<String> {
     lines
 }
 
-/// What the data says; it must encode to the same bytes.
+/// Describes the packet's data, and asserts that it re-encodes to the same bytes.
 fn describe(kind: PacketKind, packet: &Packet<'_>) -> String {
     let data = packet.data;
     match kind {
@@ -328,7 +328,8 @@ fn members_open_election_links_and_vote() {
     assert_eq!(votes(recorded!("election-several-addresses"), Some(both)).len(), 1);
 }
 
-/// Requests to reconfigure in their order, each with the answer: a code or the new text.
+/// Replays a table of reconfig requests, each with its expected result: an error code or the new
+/// configuration.
 fn check_reconfigurations(table: &str, rules: &Rules) {
     let mut current = Membership::default();
     for row in table.lines() {
@@ -347,7 +348,7 @@ fn check_reconfigurations(table: &str, rules: &Rules) {
             }
         };
         match next {
-            // A quorum of the new members must be synced, which is the leader's to know.
+            // A quorum of the new members must be synced, which only the leader can check.
             Ok(_) if answer == "-13" => {}
             Ok(next) => {
                 let version = Membership::parse(answer, rules).unwrap().version();
@@ -358,7 +359,8 @@ fn check_reconfigurations(table: &str, rules: &Rules) {
                     lines
                 };
                 assert_eq!(sorted(&next.to_string()), sorted(answer), "{label}");
-                // After joining and leaving, the leader's own table has grown in another way.
+                // After an incremental change, the leader's hash table has grown differently, so
+                // the order may differ.
                 assert!(members == "~" || next.to_string() == *answer, "{label}\n{next}");
                 current = next;
             }
