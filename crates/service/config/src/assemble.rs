@@ -1,9 +1,9 @@
-//! Makes the typed configuration out of the settings: derived values, minimums, and checks that
-//! need more than one key.
+//! Builds the typed configuration from the settings: derives values, applies minimums, and runs the
+//! checks that involve more than one key.
 //!
-//! Every honoured row of the table is read here exactly once. The rules are ZooKeeper's: session
-//! timeouts follow from the tick, small counts are raised to their minimum, and logs go to the data
-//! folder unless they have one of their own.
+//! Every honoured row of the key table is read here exactly once. The rules are ZooKeeper's:
+//! session timeouts are derived from the tick, counts that are too small are raised to their
+//! minimum, and logs go to the data directory unless `dataLogDir` is set.
 
 mod access;
 mod audit;
@@ -24,7 +24,7 @@ use crate::model::{
 };
 use crate::settings::{Settings, millis};
 
-/// Makes the configuration. Errors are added to those in `settings`.
+/// Builds the configuration. Errors are collected in `settings`.
 pub(crate) fn config(settings: &mut Settings, outside: &Outside<'_>) -> Config {
     let file = outside.complete.as_ref();
     let storage = storage(settings, outside);
@@ -102,17 +102,17 @@ fn data_dir(settings: &mut Settings, outside: &Outside<'_>) -> PathBuf {
     PathBuf::from(DATA_DIR_DEFAULT)
 }
 
-/// Finds the folder of the logs. If `dataDir` and `dataLogDir` are two names of one folder, the
-/// result is as if dataLogDir were not set: logs and snapshots are found either way, and the server
-/// locks the folder once.
+/// Resolves the transaction log directory. If `dataDir` and `dataLogDir` are two names for the same
+/// directory, `dataLogDir` is treated as unset: logs and snapshots are found either way, and the
+/// server locks the directory only once.
 fn data_log_dir(settings: &mut Settings, outside: &Outside<'_>, data_dir: &Path) -> PathBuf {
     let named = folders::folder(settings, "dataLogDir", outside.look);
     let other = named.filter(|dir| (outside.look)(dir).path != (outside.look)(data_dir).path);
     other.unwrap_or_else(|| data_dir.to_owned())
 }
 
-/// The ports for clients. There is always one, and a second if there is one for plain text and one
-/// for TLS.
+/// Returns the client ports. There are two if both a plaintext port and a TLS port are configured,
+/// and otherwise one.
 fn ports(
     settings: &mut Settings,
     from_member: Clients,
@@ -124,7 +124,7 @@ fn ports(
         check_without_port(settings, &from_member, file);
     }
     match secure {
-        // Without a file, there is always the default port.
+        // Without a file, the default plaintext port is always opened.
         Some(secure) if file.is_some() && !is_in_file && from_member == Clients::Unsaid => {
             (secure, None)
         }
@@ -132,8 +132,8 @@ fn ports(
     }
 }
 
-/// Reports a file without clientPort, unless the line of this server has the port, or there is one
-/// for TLS.
+/// Reports a missing `clientPort`, unless this server's `server.N` line has a client port or a TLS
+/// port is set.
 fn check_without_port(settings: &mut Settings, from_member: &Clients, file: &Arc<str>) {
     if let Some(address) = settings.setting("clientPortAddress").cloned() {
         let wrong = "clientPort is not set".to_owned();
@@ -252,7 +252,7 @@ fn words(settings: &Settings) -> Words {
     if settings.bool("readonlymode.enabled") {
         words.insert("isro".to_owned());
     }
-    // ZooKeeper's own scripts ask srvr for the status.
+    // ZooKeeper's own scripts get the status with `srvr`.
     words.insert("srvr".to_owned());
     Words::Only(words)
 }
@@ -261,7 +261,7 @@ fn split_csv(text: &str) -> BTreeSet<String> {
     text.split(',').map(str::trim).filter(|word| !word.is_empty()).map(str::to_owned).collect()
 }
 
-/// A count that is raised to its minimum, with a warning.
+/// Reads a count. A count below `min` is raised to `min`, with a warning.
 fn at_least(settings: &mut Settings, name: &str, min: u32) -> u32 {
     let count = settings.count(name);
     if count >= min {
@@ -289,19 +289,19 @@ pub(crate) fn missing(
     settings.errors.push(Error::Missing { at, key, allowed });
 }
 
-/// The port for clients if there is no file.
+/// The client port when there is no configuration file.
 const CLIENT_PORT_DEFAULT: u16 = 2181;
-/// The data folder if there is no file.
+/// The data directory when there is no configuration file.
 const DATA_DIR_DEFAULT: &str = "./quorate-data";
-/// The shortest session timeout, in ticks.
+/// The default minimum session timeout, in ticks.
 const SESSION_TICKS_MIN: i64 = 2;
-/// The longest session timeout, in ticks.
+/// The default maximum session timeout, in ticks.
 const SESSION_TICKS_MAX: i64 = 20;
 /// A snapshot after every single transaction would leave no time for anything else.
 const SNAP_COUNT_MIN: u32 = 2;
-/// Fewer snapshots are no safety net.
+/// Fewer retained snapshots would leave too little to fall back on.
 const RETAIN_COUNT_MIN: u32 = 3;
-/// With fewer, every learner would need a snapshot.
+/// With fewer transactions in memory, every learner would need a snapshot.
 const COMMIT_LOG_COUNT_MIN: u32 = 500;
-/// What a record adds to a request at least: its header and stat.
+/// The minimum allowance for the header and stat that a record adds to a request.
 const EXTRA_SIZE_MIN_BYTES: u32 = 1024;

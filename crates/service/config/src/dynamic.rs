@@ -1,14 +1,15 @@
-//! The files of a configuration that changes while the ensemble runs: their names and their texts.
+//! Names and contents of the files used for dynamic reconfiguration.
 //!
-//! - `zoo.cfg.dynamic.<version>` holds the configuration in force. The static file names it.
-//! - `zoo.cfg.dynamic.next` holds one that was seen and is not in force yet.
-//! - `zoo.cfg.bak` is the static file as it was while it listed the servers itself.
+//! - `zoo.cfg.dynamic.<version>` holds the committed configuration. The static file refers to it.
+//! - `zoo.cfg.dynamic.next` holds a configuration that the server has seen but that is not
+//!   committed yet.
+//! - `zoo.cfg.bak` is a backup of the static file from when it still listed the servers itself.
 //!
-//! `Membership::file_text` and `Membership::next_file_text` write the first two.
+//! `Membership::file_text` and `Membership::next_file_text` produce the first two.
 //!
-//! Deviation: the rest of a static file keeps its comments and its order. ZooKeeper writes the file
-//! anew, unescaped, in the order of a hash table. Only a file in UTF-16, which ZooKeeper cannot
-//! read, becomes ASCII with escapes.
+//! Deviation: the rest of the static file keeps its comments and its order. ZooKeeper rewrites the
+//! file, unescaped, in hash table order. Only a UTF-16 file, which ZooKeeper cannot read, is
+//! converted, to ASCII with escapes.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -18,40 +19,41 @@ use wire::quorum::{Membership, Server};
 use crate::folders;
 use crate::properties;
 
-/// The version in the name of a dynamic file: the hexadecimal digits behind its last dot.
+/// Parses the version from the name of a dynamic file: the hexadecimal digits after the last dot.
 #[must_use]
 pub fn version_of(name: &str) -> Option<i64> {
     let (_, digits) = name.rsplit_once('.')?;
     i64::from_str_radix(digits, 16).ok().filter(|version| *version >= 0)
 }
 
-/// The file for a configuration in force.
+/// The path of the file for a committed configuration.
 #[must_use]
 pub fn path_of_version(static_file: &Path, version: i64) -> PathBuf {
     with_suffix(static_file, &format!(".dynamic.{version:x}"))
 }
 
-/// The file for a configuration that is not in force yet.
+/// The path of the file for a configuration that is not committed yet.
 #[must_use]
 pub fn next_path(static_file: &Path) -> PathBuf {
     with_suffix(static_file, ".dynamic.next")
 }
 
-/// The file that keeps the static file as it was.
+/// The path of the backup of the original static file.
 #[must_use]
 pub fn backup_path(static_file: &Path) -> PathBuf {
     with_suffix(static_file, ".bak")
 }
 
-/// Whether a static file names servers itself.
+/// Whether a static file contains `server.N` lines.
 #[must_use]
 pub fn names_servers(text: &[u8]) -> bool {
     properties::read("", text).entries.iter().any(|entry| entry.key.starts_with("server."))
 }
 
-/// The new text of the static file for a configuration in force, in which `own` is this server. It
-/// loses all that the dynamic file says, and its last line names that file by its absolute path,
-/// `dynamic_file`. If the static file already names this configuration, it does not change.
+/// Returns the new text of the static file for a committed configuration in which `own` is this
+/// server. Entries that the dynamic file replaces are removed, and the last line refers to that
+/// file by its absolute path, `dynamic_file`. A static file that already refers to this
+/// configuration is returned unchanged.
 #[must_use]
 pub fn static_text(text: &[u8], own: Option<&Server>, dynamic_file: &str) -> Vec<u8> {
     let (client, secure) =
@@ -70,19 +72,19 @@ pub fn static_text(text: &[u8], own: Option<&Server>, dynamic_file: &str) -> Vec
     text
 }
 
-/// What must be written when a configuration comes into force.
+/// The files to write when a configuration is committed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Written {
     /// The dynamic file's path.
     pub dynamic_file: PathBuf,
-    /// Its text. Write it before the static file that names it.
+    /// The dynamic file's text. Write it before the static file that refers to it.
     pub dynamic_text: String,
     /// The static file's new text.
     pub static_text: Vec<u8>,
 }
 
-/// What must be written when `committed` comes into force at the server `me`. `static_file` is its
-/// absolute path, and `text` what is in it.
+/// Returns the files that the server `me` must write when `committed` takes effect. `static_file`
+/// is the absolute path of its static file, and `text` is that file's content.
 #[must_use]
 pub fn committed(static_file: &Path, text: &[u8], committed: &Membership, me: i64) -> Written {
     let dynamic_file = path_of_version(static_file, committed.version());
@@ -96,8 +98,8 @@ fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
     PathBuf::from(name)
 }
 
-/// This key says nothing about an address, so no dynamic file has it. ZooKeeper removes it from the
-/// static file all the same.
+/// This key is not part of an address, so it never appears in a dynamic file. ZooKeeper
+/// nevertheless removes it from the static file.
 const BACKLOG: &str = "clientPortListenBacklog";
 
 #[cfg(test)]

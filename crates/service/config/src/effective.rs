@@ -1,4 +1,4 @@
-//! The settings that count, each with its source, for `quorate serve --check`.
+//! The effective settings and their sources, for `quorate serve --check`.
 
 use crate::keys::{self, Disposition, Fallback, Kind};
 use crate::model::Config;
@@ -16,7 +16,7 @@ pub struct Effective {
     pub source: String,
 }
 
-/// Those that a source sets come first, and then the defaults; each part is sorted by name.
+/// Lists the explicit settings first and then the defaults, each sorted by name.
 pub(crate) fn effective(settings: &Settings, config: &Config) -> Vec<Effective> {
     let mut set = BTreeMap::new();
     for (name, setting) in settings.honoured() {
@@ -50,7 +50,7 @@ pub(crate) fn effective(settings: &Settings, config: &Config) -> Vec<Effective> 
         .collect()
 }
 
-/// The defaults that depend on other settings.
+/// Returns the value of a default that depends on other settings.
 fn computed(name: &str, config: &Config) -> Option<String> {
     Some(match name {
         "admin.enableServer" => config.web.admin.is_some().to_string(),

@@ -1,11 +1,12 @@
-//! Reads the server lines: whether they make an ensemble, and which of the servers this one is.
+//! Reads the server lines, to determine whether they form an ensemble and which of them describes
+//! this server.
 //!
-//! The lines are in the static file, or in the file that dynamicConfigFile names. The rules are
-//! ZooKeeper's. Several participants make an ensemble. A single one runs alone, unless
-//! standaloneEnabled is false.
+//! The lines are in the static file, or in the file named by dynamicConfigFile. The rules are
+//! ZooKeeper's: several participants form an ensemble, and a single participant runs standalone
+//! unless standaloneEnabled is false.
 //!
 //! Docker images and older clients write a single line `server.1=localhost:2888:3888;2181` and no
-//! clientPort. The part behind the semicolon then says where clients are served, as in an ensemble.
+//! clientPort. The part after the semicolon is then the client address, as in an ensemble.
 
 mod engine;
 mod lines;
@@ -32,19 +33,19 @@ use crate::settings::{Entry, Setting, Settings};
 /// read.
 pub type ReadFile<'a> = &'a dyn Fn(&Path) -> Result<Option<Vec<u8>>, String>;
 
-/// What comes from outside of the lines and keys.
+/// Inputs other than the keys and server lines.
 pub(crate) struct Outside<'a> {
     pub(crate) read: ReadFile<'a>,
     pub(crate) look: LookAt<'a>,
     /// This server's id, if the command line sets it.
     pub(crate) my_id: Option<u64>,
-    /// The path of the file with the settings.
+    /// The path of the static configuration file.
     pub(crate) static_file: Option<PathBuf>,
-    /// The name of the file that must set all required keys; `None` if none can be missing.
+    /// The name of the file that must set all required keys; `None` if no keys are required.
     pub(crate) complete: Option<Arc<str>>,
 }
 
-/// The address for clients in a server line.
+/// The client address in a server line.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ClientAddress {
     /// `None` for all addresses.
@@ -52,19 +53,19 @@ pub(crate) struct ClientAddress {
     pub(crate) port: u16,
 }
 
-/// What the server lines say about the address for clients.
+/// The client address according to the server lines.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Clients {
-    /// There is no line of this server, or it has no part for clients.
+    /// This server has no line, or its line has no client address.
     Unsaid,
-    /// The part for clients in this server's line.
+    /// The client address in this server's line.
     At(ClientAddress),
-    /// The line has an error, which is reported already.
+    /// The line has an error, which was already reported.
     Invalid,
 }
 
-/// Reads the server lines. Returns the address for clients, and the ensemble if there is one.
-/// Errors are added to those in `settings`.
+/// Reads the server lines. Returns the client address, and the ensemble if there is one. Errors are
+/// collected in `settings`.
 pub(crate) fn read(
     settings: &mut Settings,
     outside: &Outside<'_>,
@@ -84,7 +85,7 @@ pub(crate) fn read(
     if rules.standalone && voters == Some(1) {
         return (alone(settings, &source.lines, committed), None);
     }
-    // A single line that cannot be read does not make an ensemble.
+    // A single invalid line is not treated as an ensemble.
     if rules.standalone && voters.is_none() && source.lines.len() == 1 {
         settings.run_alone();
         return (Clients::Invalid, None);
@@ -139,7 +140,7 @@ pub(crate) fn read(
     (clients, Some(ensemble))
 }
 
-/// ZooKeeper uses its default if the setting is larger than 1.
+/// Reads `snapshotSizeFactor`. As in ZooKeeper, a value above 1 is replaced by the default.
 fn log_per_snapshot(settings: &mut Settings) -> Option<f64> {
     let factor = settings.ratio("snapshotSizeFactor");
     if factor <= 1.0 {
@@ -152,24 +153,24 @@ fn log_per_snapshot(settings: &mut Settings) -> Option<f64> {
     Some(LOG_PER_SNAPSHOT)
 }
 
-/// Whether an address stands for all addresses of the machine.
+/// Whether this is a wildcard address.
 pub(crate) fn is_any(address: &str) -> bool {
     matches!(address, "0.0.0.0" | "::" | "[::]" | "0:0:0:0:0:0:0:0")
 }
 
-/// The server lines, and the dynamic file if they come from there.
+/// The server lines, and the path of the dynamic file if they were read from one.
 struct Source {
     lines: Vec<Entry>,
     version: i64,
     dynamic_file: Option<PathBuf>,
 }
 
-/// Finds the lines in the static file or in the dynamic one; `None` if the dynamic file cannot be
-/// read.
+/// Reads the server lines from the static or the dynamic file. Returns `None` if the dynamic file
+/// cannot be read.
 fn source(settings: &mut Settings, outside: &Outside<'_>) -> Option<Source> {
     let lines = settings.membership_lines();
     let Some(setting) = settings.setting("dynamicConfigFile").cloned() else {
-        // An error in the file's name is reported already.
+        // An invalid file name was already reported.
         let named = settings.mentions("dynamicConfigFile");
         return (!named).then_some(Source { lines, version: 0, dynamic_file: None });
     };
@@ -198,8 +199,8 @@ fn source(settings: &mut Settings, outside: &Outside<'_>) -> Option<Source> {
     (!is_bad && !lines.is_empty()).then_some(Source { lines, version, dynamic_file: Some(path) })
 }
 
-/// The dynamic file and its lines; `None` if there was an error. A name beyond ASCII can mean
-/// several paths: the first one that exists is taken.
+/// Returns the path and lines of the dynamic file, or `None` on error. A non-ASCII name can map to
+/// several paths; the first that exists is used.
 fn file_lines(
     settings: &mut Settings,
     outside: &Outside<'_>,
@@ -236,8 +237,8 @@ fn entries(settings: &mut Settings, path: &Path, bytes: &[u8]) -> Option<Vec<Ent
     is_whole.then(|| read.entries.into_iter().map(entry).collect())
 }
 
-/// The configuration in the file `zoo.cfg.dynamic.next`, which remains if the server stopped before
-/// that configuration was in force.
+/// Reads the configuration in `zoo.cfg.dynamic.next`. That file is left over if the server stopped
+/// before the configuration was committed.
 fn last_seen(
     settings: &mut Settings,
     outside: &Outside<'_>,
@@ -273,7 +274,7 @@ fn no_lines(settings: &mut Settings, rules: &Rules) {
     }
 }
 
-/// A single participant that runs without a quorum.
+/// Handles a single participant, which runs standalone.
 fn alone(settings: &mut Settings, lines: &[Entry], committed: Option<Membership>) -> Clients {
     engine::reject_alone(settings);
     settings.run_alone();
@@ -297,7 +298,7 @@ fn warn_of_alone(settings: &mut Settings) {
     }
 }
 
-/// The address for clients in this server's line, which must agree with clientPort.
+/// Returns the client address in this server's line, which must agree with clientPort.
 fn clients(settings: &mut Settings, line: &Entry, server: &Server) -> Clients {
     secure_port::take(settings, line, server);
     let Some(client) = server.client() else { return Clients::Unsaid };
@@ -307,7 +308,7 @@ fn clients(settings: &mut Settings, line: &Entry, server: &Server) -> Clients {
     if agrees { Clients::At(client) } else { Clients::Invalid }
 }
 
-/// Both the port's `key` and the line may set the port if they set the same.
+/// Checks that `key` and the server line agree if both set the port.
 fn agrees_with_port(
     settings: &mut Settings,
     key: &str,
@@ -328,8 +329,8 @@ fn agrees_with_port(
     false
 }
 
-/// Whether observers keep their state on the disk. Over Raft they always do: a leader counts what an
-/// observer has as soon as that becomes a voter.
+/// Whether observers persist their state. With Raft they always do, because the leader counts on an
+/// observer's log as soon as the observer is promoted to voter.
 fn observers_keep(settings: &mut Settings, own: &Server, engine: EngineKind) -> bool {
     let names = ["observer.syncEnabled", "syncEnabled"];
     let set = names.iter().find_map(|name| Some((name, settings.bool_if_set(name)?)));
@@ -349,8 +350,8 @@ fn observers_keep(settings: &mut Settings, own: &Server, engine: EngineKind) -> 
     true
 }
 
-/// Warns if `peerType` differs from this server's line, and checks settings that this server's id
-/// makes impossible.
+/// Warns if `peerType` differs from this server's line, and rejects settings that are incompatible
+/// with this server's id.
 fn check_id_and_role(settings: &mut Settings, own: &Server) {
     if let Some(setting) = settings.setting("peerType").cloned()
         && !setting.entry.value.eq_ignore_ascii_case(own.role().name())
@@ -368,13 +369,13 @@ fn check_id_and_role(settings: &mut Settings, own: &Server) {
     }
 }
 
-/// Warns of ensembles that work, but not as well as they could.
+/// Warns about voter counts and server ids that work but are a poor choice.
 fn warn_of_numbers(settings: &mut Settings, lines: &[Entry], committed: &Membership) {
     let Some(first) = lines.iter().find(|line| line.key.starts_with("server.")) else { return };
     let voters = committed.voters().count();
     let has_oracle = settings.setting("oraclePath").is_some();
     if voters == 2 && has_oracle {
-        // One of them goes on when the oracle says so.
+        // The oracle lets one of the two continue alone.
     } else if voters <= 2 {
         let text = format!("{voters} participants survive no failure: 3 are needed for that");
         settings.warn(&first.at, text);
@@ -398,10 +399,9 @@ fn bad_line(line: &Entry, wrong: String, allowed: String) -> Error {
     Error::BadValue { at, key, value, wrong, allowed }
 }
 
-/// By default a leader sends log from the disk up to this part of the snapshot's size.
+/// By default a leader sends on-disk log of up to this fraction of the snapshot size.
 const LOG_PER_SNAPSHOT: f64 = 0.33;
-/// The largest id with which sessions of a server cannot be confused with owners of nodes with a
-/// time to live.
+/// The largest server id whose session ids cannot be confused with the owner field of TTL nodes.
 const EXTENDED_ID_MAX: i64 = 0xfe;
-/// The bits of a server's id that are in the ids of its sessions.
+/// The bits of a server's id that are included in its session ids.
 const SESSION_ID_MASK: i64 = 0xff;

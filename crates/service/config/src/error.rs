@@ -1,8 +1,8 @@
-//! Errors and warnings of a configuration, each with the file and the line.
+//! Configuration errors and warnings, each with its file and line.
 //!
-//! Errors are collected and reported together, so that one run shows all that must be repaired.
-//! Every error says what is wrong and what is allowed. Values of secret keys are never part of a
-//! text.
+//! Errors are collected and reported together, so that a single run shows everything that must be
+//! fixed. Every error states what is wrong and what is allowed. Messages never include the values
+//! of secret keys.
 
 use std::fmt;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use std::sync::Arc;
 pub struct At {
     /// The file's name as given by the caller, or `JVM flags`, or `command line`.
     pub source: Arc<str>,
-    /// The line on which the entry begins, from 1; `None` where a source has no lines.
+    /// The 1-based line on which the entry begins; `None` if the source has no lines.
     pub line: Option<u32>,
 }
 
@@ -25,55 +25,55 @@ impl fmt::Display for At {
     }
 }
 
-/// One error of a configuration. The operator has to correct the input; trying again does not help.
+/// A configuration error. The operator must correct the input; retrying does not help.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    /// The text cannot be read as properties, flags or arguments.
+    /// The text cannot be parsed as properties, flags or arguments.
     #[error("{at}: {wrong} (allowed: {allowed})")]
     Malformed {
-        /// The file and the line that cannot be read.
+        /// The file and line that cannot be parsed.
         at: At,
         /// A description of the error.
         wrong: String,
-        /// What the source may have in its place.
+        /// A description of valid input.
         allowed: String,
     },
-    /// The value of a known key is outside of what the key takes, or contradicts another key.
+    /// The value of a known key is invalid or contradicts another key.
     #[error("{at}: {key}={value}: {wrong} (allowed: {allowed})")]
     BadValue {
         /// The file and the line of the entry.
         at: At,
         /// The key as it was written.
         key: String,
-        /// The value, shortened and with secrets hidden.
+        /// The value, truncated and with secrets redacted.
         value: String,
         /// A description of the error.
         wrong: String,
-        /// The values that the key takes.
+        /// The allowed values.
         allowed: String,
     },
-    /// The value is valid in ZooKeeper, and Quorate cannot do it, or not safely.
+    /// The value is valid in ZooKeeper, but Quorate does not support it, or cannot do so safely.
     #[error("{at}: {key}={value}: refused: {reason} (allowed: {allowed})")]
     Refused {
         /// The file and the line of the entry.
         at: At,
         /// The key as it was written.
         key: String,
-        /// The value, shortened and with secrets hidden.
+        /// The value, truncated and with secrets redacted.
         value: String,
-        /// Why Quorate cannot do what the value asks for.
+        /// Why Quorate does not support the value.
         reason: String,
-        /// What the operator can write in its place.
+        /// What the operator can write instead.
         allowed: String,
     },
-    /// A key that has no default is set nowhere.
+    /// A required key is not set in any source.
     #[error("{at}: {key} is not set (allowed: {allowed})")]
     Missing {
         /// The source that should have the key.
         at: At,
         /// The name of the key in `zoo.cfg`.
         key: &'static str,
-        /// The values that the key takes.
+        /// The allowed values.
         allowed: String,
     },
 }
@@ -107,7 +107,7 @@ impl fmt::Display for Errors {
 
 impl std::error::Error for Errors {}
 
-/// Something that the operator should know although the server starts.
+/// A problem that the operator should know about but that does not prevent startup.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Warning {
     /// The file and the line that the warning is about.

@@ -1,10 +1,10 @@
-//! Reads JVM flags, as operators keep them in `SERVER_JVMFLAGS`: `-Dzookeeper.snapCount=5 -Xmx1g`.
+//! Parses JVM flags such as those in `SERVER_JVMFLAGS`: `-Dzookeeper.snapCount=5 -Xmx1g`.
 //!
-//! A flag that is a known property has the same meaning as in the file, which overrides it. All
-//! other properties are named in a warning, and so are agents and files with more flags. Options that
-//! only tune a JVM are accepted without a warning.
+//! A known property has the same meaning as in the file, and the file overrides it. Unknown
+//! properties, Java agents and files with further flags cause a warning. Options that only tune a
+//! JVM are accepted without a warning.
 //!
-//! [`java_config::words`] has the rules by which such a text is cut into words.
+//! [`java_config::words`] defines how the text is split into words.
 
 use std::sync::Arc;
 
@@ -13,17 +13,17 @@ use crate::keys;
 use crate::settings::Entry;
 use crate::sources::Sources;
 
-/// Starts the sources of a configuration with JVM flags, in one text separated by blanks; quotes
-/// hold a word together.
+/// Creates configuration sources from a string of whitespace-separated JVM flags. Quoted text is
+/// not split.
 #[must_use]
 pub fn from_jvm_flags(text: &str) -> Sources {
     Sources::new().flags(text)
 }
 
-/// A part of a text with the place where it was written.
+/// A fragment of text and its source location.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Piece {
-    /// `None` if only a shell could know the text.
+    /// `None` if only a shell could evaluate the text.
     pub(crate) text: Option<String>,
     pub(crate) at: At,
 }
@@ -39,19 +39,19 @@ impl Piece {
     }
 }
 
-/// A word of the command line with the place of its beginning.
+/// A command-line word and the location where it begins.
 pub(crate) type Word = java_config::Word<At>;
 
-/// The entries of known properties, and the warnings about other ones.
+/// The entries for known properties, and the warnings about all other flags.
 #[derive(Default)]
 pub(crate) struct Flags {
     pub(crate) entries: Vec<Entry>,
-    /// All properties, unknown ones too: a JAAS file may refer to them.
+    /// All properties, including unknown ones, because a JAAS file may refer to them.
     pub(crate) properties: Vec<(String, String)>,
     pub(crate) warnings: Vec<Warning>,
 }
 
-/// Reads flags. A flag that is not known as a whole is left out.
+/// Parses flags. A flag whose text is only partly known is skipped.
 pub(crate) fn read(pieces: &[Piece]) -> Flags {
     let mut flags = Flags::default();
     let mut others: Vec<(Arc<str>, At, String)> = Vec::new();
@@ -82,7 +82,7 @@ pub(crate) fn read(pieces: &[Piece]) -> Flags {
     flags
 }
 
-/// Takes properties that have had an effect after all out of the warnings about unknown ones.
+/// Removes the properties in `used` from the warnings about unknown properties.
 pub(crate) fn mark_used(warnings: &mut Vec<Warning>, used: &[String]) {
     let is_used = |flag: &str| used.iter().any(|name| flag.strip_prefix("-D") == Some(name));
     warnings.retain_mut(|warning| {
@@ -95,7 +95,8 @@ pub(crate) fn mark_used(warnings: &mut Vec<Warning>, used: &[String]) {
 
 const NO_JVM: &str = "without effect, for there is no JVM: ";
 
-/// The warning for an option that does more than tune a JVM. An agent's arguments may be secret.
+/// Returns the warning for an option that does more than tune a JVM. An agent's arguments are
+/// omitted, because they may be secret.
 fn warning_about(option: &str) -> Option<String> {
     let begins = |prefixes: &[&str]| prefixes.iter().any(|prefix| option.starts_with(prefix));
     if begins(&["-javaagent:", "-agentlib:", "-agentpath:"]) {
@@ -108,7 +109,7 @@ fn warning_about(option: &str) -> Option<String> {
 
 pub(crate) const METRICS: &str = "for metrics, see docs/operating/metrics.md";
 
-/// Cuts the pieces into words.
+/// Splits the pieces into words.
 pub(crate) fn split(pieces: &[Piece]) -> Vec<Word> {
     let letters = pieces.iter().flat_map(|piece| {
         let unknown = piece.text.is_none().then_some(None);

@@ -1,15 +1,14 @@
-//! Finds the folder that a name beyond ASCII means. A wrong guess would begin a new, empty
+//! Resolves non-ASCII directory names. Choosing the wrong directory would start a new, empty
 //! database.
 //!
-//! ZooKeeper reads `zoo.cfg` as ISO-8859-1 and writes names in the encoding of its locale. So the
-//! `ü` of a file in UTF-8 becomes two other characters there, and ZooKeeper uses another folder
-//! than the file seems to name. Earlier versions of Quorate used the one that the file seems to
-//! name.
+//! ZooKeeper reads `zoo.cfg` as ISO-8859-1 and encodes file names according to its locale. A `ü` in
+//! a UTF-8 file therefore becomes two other characters, and ZooKeeper uses a different directory
+//! than the file appears to name. Earlier versions of Quorate used the name as it appears.
 //!
-//! The rule: of all folders that an encoding can have made of the name, the one that holds a
-//! database counts. Two of them are an error, since nobody can know which one is meant. Without a
-//! database, the folder with `myid` counts, then one that exists, then the one that ZooKeeper would
-//! use in a UTF-8 locale.
+//! Among all directories that some encoding could have produced from the name, the one that
+//! contains a database is used. If two contain a database, that is an error, because either could
+//! be meant. If none does, the order of preference is: a directory with `myid`, any existing
+//! directory, and the directory that ZooKeeper would use in a UTF-8 locale.
 
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
@@ -18,33 +17,34 @@ use std::path::{Path, PathBuf};
 use crate::properties;
 use crate::settings::{Entry, Settings};
 
-/// What a folder holds. The order is by how much would be lost without the folder.
+/// The contents of a directory, ordered by how much would be lost without the directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Holds {
-    /// The folder does not exist.
+    /// The directory does not exist.
     Missing,
-    /// The folder has no files of a server.
+    /// The directory contains no server files.
     Nothing,
-    /// The folder has the id of a server, `myid`.
+    /// The directory contains a `myid` file.
     MyId,
-    /// The folder has snapshots or logs, of any engine.
+    /// The directory contains snapshots or logs of any engine.
     Database,
 }
 
-/// A folder as it was found.
+/// The result of inspecting a directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Folder {
-    /// What is in it.
+    /// The contents of the directory.
     pub holds: Holds,
-    /// Its path without links. Two names with the same path are one folder.
+    /// The path with symbolic links resolved. Names that resolve to the same path are the same
+    /// directory.
     pub path: PathBuf,
 }
 
-/// Says what a folder holds. The folder may be missing.
+/// Inspects a directory, which may not exist.
 pub type LookAt<'a> = &'a dyn Fn(&Path) -> Folder;
 
-/// The folder that an entry names. If the choice is doubtful there is a warning, and an error if
-/// two folders hold a database.
+/// Resolves the directory named by a key. Warns if the choice is not obvious, and reports an error
+/// if two candidates contain a database.
 pub(crate) fn folder(settings: &mut Settings, name: &str, look: LookAt<'_>) -> Option<PathBuf> {
     let path = settings.text(name)?;
     let entry = settings.setting(name)?.entry.clone();
@@ -57,7 +57,7 @@ pub(crate) fn folder(settings: &mut Settings, name: &str, look: LookAt<'_>) -> O
     let mut found: Vec<(PathBuf, Folder)> = Vec::new();
     for reading in readings {
         let folder = look(&reading);
-        // If one of the paths is a link to another, both are one folder.
+        // Paths that are linked to each other count as one directory.
         if found.iter().all(|(_, other)| other.path != folder.path) {
             found.push((reading, folder));
         }
@@ -78,7 +78,7 @@ pub(crate) fn folder(settings: &mut Settings, name: &str, look: LookAt<'_>) -> O
     Some(chosen.clone())
 }
 
-/// The paths that the value of an entry may mean, beginning with ZooKeeper's.
+/// Returns the paths that an entry's value may refer to, with ZooKeeper's interpretation first.
 pub(crate) fn readings(entry: &Entry) -> Vec<PathBuf> {
     let value = entry.value.as_str();
     if value.is_ascii() || entry.at.line.is_none() {
@@ -98,8 +98,8 @@ pub(crate) fn readings(entry: &Entry) -> Vec<PathBuf> {
     readings
 }
 
-/// A path as text from which [`readings`] finds it again. Each byte becomes a character if the path
-/// is not UTF-8.
+/// Converts a path to text from which [`readings`] recovers it. If the path is not UTF-8, each byte
+/// becomes one character.
 pub(crate) fn text_of(path: &Path) -> String {
     match path.to_str() {
         Some(text) => text.to_owned(),
@@ -107,18 +107,18 @@ pub(crate) fn text_of(path: &Path) -> String {
     }
 }
 
-/// The path that a program in a locale of ISO-8859-1 writes: a byte for each character.
+/// Encodes a path as a program in an ISO-8859-1 locale would: one byte per character.
 fn latin_1(text: &str) -> PathBuf {
     let bytes = text.chars().map(|c| u8::try_from(u32::from(c)).unwrap_or(b'?'));
     PathBuf::from(OsString::from_vec(bytes.collect()))
 }
 
-/// The path that a program in the locale `C` writes.
+/// Encodes a path as a program in the `C` locale would.
 fn ascii(text: &str) -> String {
     text.chars().map(|c| if c.is_ascii() { c } else { '?' }).collect()
 }
 
-/// Gives ZooKeeper's warning of a relative path that does not begin with `./`.
+/// Warns, as ZooKeeper does, about a relative path that does not begin with `./`.
 fn warn_of_relative(settings: &mut Settings, name: &str, entry: &Entry) {
     let path = &entry.value;
     if entry.at.line.is_some() && !path.starts_with('/') && !path.starts_with("./") {
@@ -127,7 +127,8 @@ fn warn_of_relative(settings: &mut Settings, name: &str, entry: &Entry) {
     }
 }
 
-/// Warns if the chosen folder is not the one that the file seems to name, or not ZooKeeper's.
+/// Warns that the chosen directory differs from the name as written, or from the directory that
+/// ZooKeeper would use.
 fn explain(settings: &mut Settings, name: &str, entry: &Entry, chosen: &Path, zookeepers: &Path) {
     let (value, as_written) = (&entry.value, Path::new(&entry.value));
     let escaped = properties::write_entry(name, value);

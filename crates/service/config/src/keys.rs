@@ -1,10 +1,10 @@
-//! The one table of all keys: name, kind, default, what Quorate does with it, and a line of help.
+//! The table of all keys: name, kind, default, how Quorate handles the key, and a line of help.
 //!
-//! The parser looks keys up here, `describe` prints the table for people, and `compat_rows` prints
-//! it for COMPAT.md. To add a key, add a row; if the key is honoured, also add a field to `Config`
-//! and the line in `assemble` that fills it.
+//! The parser looks keys up here, `describe` formats the table as help text, and `compat_rows`
+//! formats it for COMPAT.md. To add a key, add a row. If the key is honoured, also add a field to
+//! `Config` and the line in `assemble` that fills it.
 //!
-//! Invariant: names are unique, and a fixed default is a valid value of its own kind (tested).
+//! Invariant: names are unique, and every fixed default is a valid value of its kind (tested).
 
 mod audit;
 mod authentication;
@@ -18,15 +18,15 @@ mod tls;
 /// One key of `zoo.cfg`, or a family of keys whose name ends in `.*`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Key {
-    /// The spelling in `zoo.cfg`; for a family the common beginning and `.*`.
+    /// The spelling in `zoo.cfg`; for a family, the common prefix followed by `.*`.
     pub name: &'static str,
     /// Whether the key is also a JVM flag, and under which name.
     pub spelling: Spelling,
-    /// The values that the key takes.
+    /// The values that the key accepts.
     pub kind: Kind,
-    /// What counts if no source sets the key.
+    /// The default if no source sets the key.
     pub fallback: Fallback,
-    /// Whether the key has an effect, and whether a warning or an error says so if it has none.
+    /// Whether the key has an effect and, if not, whether setting it causes a warning or an error.
     pub disposition: Disposition,
     /// One line of help, without a full stop.
     pub help: &'static str,
@@ -35,24 +35,24 @@ pub struct Key {
 /// How a key may be written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Spelling {
-    /// A key that `zoo.cfg` alone has. There is no JVM flag for it.
+    /// A key that exists only in `zoo.cfg` and has no JVM flag.
     Own,
-    /// The system property `zookeeper.<name>`. In the file it stands without the prefix, which
-    /// ZooKeeper adds there itself.
+    /// The system property `zookeeper.<name>`. In the file it is written without the prefix, which
+    /// ZooKeeper adds itself.
     Property,
-    /// A system property without prefix. ZooKeeper takes it from JVM flags only, since it would add
-    /// the prefix to a key of the file. Quorate also reads it from the file.
+    /// A system property without a prefix. ZooKeeper reads it only from JVM flags, because it would
+    /// add the prefix to a key in the file. Quorate also reads it from the file.
     Bare,
     /// A system property that ZooKeeper reads with and without prefix.
     Either,
-    /// A key of the file. The JVM flag `zookeeper.<name>` counts if the file does not have the key.
+    /// A key of the file. The JVM flag `zookeeper.<name>` applies if the file does not set the key.
     OwnOrProperty,
 }
 
-/// The values that a key takes.
+/// The values that a key accepts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// A whole number from `min` to `max`, both included. Properties may be in hex, as `0x1f`.
+    /// An integer from `min` to `max` inclusive. Properties may be written in hex, such as `0x1f`.
     Int {
         /// The smallest allowed number.
         min: i64,
@@ -65,13 +65,14 @@ pub enum Kind {
     Ratio,
     /// A decimal.
     Decimal,
-    /// `true` or `false` in any case; anything else is an error.
+    /// `true` or `false`, case-insensitive; anything else is an error.
     StrictBool,
-    /// `true` in any case; anything else is false, with a warning unless it is `false`.
+    /// `true`, case-insensitive; anything else is false, with a warning unless it is `false`.
     LenientBool,
     /// `yes` or `no`; anything else means the default, with a warning.
     YesNo,
-    /// Hours if there is no suffix, or a number with `ms`, `s`, `m`, `h` or `d`; 0 and less is off.
+    /// A number of hours, or a number with the suffix `ms`, `s`, `m`, `h` or `d`; 0 or less means
+    /// off.
     Interval,
     /// A path.
     Path,
@@ -79,7 +80,7 @@ pub enum Kind {
     Address,
     /// Words separated by commas.
     Csv,
-    /// One of these words, in any case.
+    /// One of these words, case-insensitive.
     Choice(&'static [&'static str]),
     /// Any text.
     Text,
@@ -89,7 +90,7 @@ pub enum Kind {
     Member,
 }
 
-/// The unit of a whole number.
+/// The unit of an integer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unit {
     /// 1/1000 s.
@@ -104,43 +105,44 @@ pub enum Unit {
     Ticks,
     /// A TCP port.
     Port,
-    /// A number of things.
+    /// A plain count.
     Count,
 }
 
-/// What counts if no source sets a key.
+/// The default if no source sets a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fallback {
     /// This value, written as in the file.
     Is(&'static str),
     /// A value that is computed from other keys; the text says how.
     Derived(&'static str),
-    /// Nothing: the feature is off, or the platform decides.
+    /// No value: the feature is off, or the platform default applies.
     Unset,
     /// There is no default: a file without the key is an error.
     Required,
 }
 
-/// What Quorate does with a key.
+/// How Quorate handles a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Disposition {
-    /// The key has the effect that it has in ZooKeeper.
+    /// The key has the same effect as in ZooKeeper.
     Honoured,
-    /// The key is accepted without a warning, since it could change nothing; the text says why.
+    /// The key is accepted without a warning, because it could not change any behaviour; the text
+    /// says why.
     Inert(&'static str),
     /// The key has no effect, and one warning says why.
     Ignored {
         /// Why the key has no effect.
         reason: &'static str,
-        /// The value that asks for what happens anyway, and so needs no warning.
+        /// The value that matches Quorate's actual behaviour, and so causes no warning.
         unless: Option<&'static str>,
     },
-    /// An error that says why. It is for keys that an operator relies on, such as those that demand
-    /// encryption: a server that ignored them would not be safe.
+    /// Setting the key is an error. This is for keys that an operator relies on, such as those that
+    /// require encryption: a server that ignored them would not be safe.
     Refused {
-        /// Why Quorate cannot do what the key asks for.
+        /// Why Quorate does not support the key.
         reason: &'static str,
-        /// The value that asks for what happens anyway, and so is no error.
+        /// The value that matches Quorate's actual behaviour, and so is not an error.
         unless: Option<&'static str>,
     },
 }
@@ -171,7 +173,7 @@ pub const GROUPS: &[Group] = &[
     Group { title: "Audit log", rows: audit::ROWS },
 ];
 
-/// Every row of the table, in its order.
+/// All rows of the table, in order.
 pub fn all() -> impl Iterator<Item = &'static Key> {
     GROUPS.iter().flat_map(|group| group.rows)
 }
@@ -182,15 +184,15 @@ pub fn named(name: &str) -> Option<&'static Key> {
     all().find(|key| key.name == name)
 }
 
-/// The row for a key of a file, and the key's canonical name: without prefix, and in full
-/// (`server.3`) where the row stands for a family (`server.*`).
+/// Returns the row for a key in a file, and the key's canonical name. That name has no prefix and
+/// is the full name (`server.3`) if the row represents a family (`server.*`).
 #[must_use]
 pub fn find_in_file(written: &str) -> Option<(&'static Key, &str)> {
     matching(written, |_| true)
 }
 
-/// The row for a key of the command line, which may be written as in a file or with the prefix of a
-/// property.
+/// Returns the row for a key on the command line, where it may be written as in a file or with the
+/// property prefix.
 #[must_use]
 pub fn find_on_command_line(written: &str) -> Option<(&'static Key, &str)> {
     let bare = written.strip_prefix(PREFIX);
@@ -208,10 +210,10 @@ pub fn find_in_flags(written: &str) -> Option<(&'static Key, &str)> {
     }
 }
 
-/// Almost all properties of ZooKeeper begin with this.
+/// The prefix of almost all ZooKeeper system properties.
 pub(crate) const PREFIX: &str = "zookeeper.";
 
-/// The known key nearest to a misspelt one, if any is near.
+/// Returns the known key most similar to a misspelt one, if any is close enough.
 #[must_use]
 pub fn nearest(written: &str) -> Option<&'static Key> {
     let bare = written.strip_prefix(PREFIX).unwrap_or(written).to_ascii_lowercase();
@@ -224,7 +226,7 @@ pub fn nearest(written: &str) -> Option<&'static Key> {
         .map(|(_, key)| key)
 }
 
-/// The table as text for people: every key with its values, its default and its effect.
+/// Formats the table as help text: every key with its values, default and effect.
 #[must_use]
 pub fn describe() -> String {
     let mut text = String::new();
@@ -269,22 +271,22 @@ impl Key {
         }
     }
 
-    /// Whether this row stands for all keys with a common beginning.
+    /// Whether this row represents all keys with a common prefix.
     #[must_use]
     pub fn is_family(&self) -> bool {
         self.name.ends_with(".*")
     }
 
-    /// Whether ZooKeeper refuses to start if the value is wrong. That is so for the file's own
-    /// keys. For a wrong property it takes the default, and it leaves `metricsProvider.*` to the
-    /// provider.
+    /// Whether ZooKeeper refuses to start if the value is invalid, as it does for the file's own
+    /// keys. For an invalid system property it uses the default, and it leaves `metricsProvider.*`
+    /// to the provider.
     pub(crate) fn is_checked_by_zookeeper(&self) -> bool {
         let is_own = matches!(self.spelling, Spelling::Own | Spelling::OwnOrProperty);
         is_own && !self.name.starts_with("metricsProvider.") || self.name == "cnxTimeout"
     }
 
-    /// Whether a wrong or impossible value matters only in an ensemble. The file's own keys are
-    /// checked in any case.
+    /// Whether an invalid or unsupported value matters only in an ensemble. The file's own keys are
+    /// always validated.
     pub(crate) fn is_between_servers(&self) -> bool {
         let groups =
             [quorum::ROWS, quorum::TUNING, authentication::BETWEEN_SERVERS, tls::BETWEEN_SERVERS];
@@ -376,8 +378,8 @@ impl Disposition {
     }
 }
 
-/// Finds the row for a name. Exact names go before families, and longer families before shorter
-/// ones.
+/// Finds the row for a name. An exact name takes precedence over a family, and a longer family
+/// prefix over a shorter one.
 fn matching(name: &str, allowed: impl Fn(Spelling) -> bool) -> Option<(&'static Key, &str)> {
     let candidates = || all().filter(|key| allowed(key.spelling));
     let family = |key: &&Key| {
@@ -390,11 +392,11 @@ fn matching(name: &str, allowed: impl Fn(Spelling) -> bool) -> Option<(&'static 
         .map(|key| (key, name))
 }
 
-/// A word that differs in more characters is taken for another word, not for a slip.
+/// A name that needs more edits than this is considered a different name, not a typo.
 const NEAR_EDITS_MAX: usize = 3;
 
-/// The least number of insertions, deletions and replacements that lead from one word to the other
-/// (Levenshtein).
+/// The Levenshtein distance: the minimum number of insertions, deletions and substitutions that
+/// turn one word into the other.
 fn edit_distance(a: &str, b: &str) -> usize {
     let b: Vec<char> = b.chars().collect();
     let mut row: Vec<usize> = (0..=b.len()).collect();
@@ -410,9 +412,9 @@ fn edit_distance(a: &str, b: &str) -> usize {
     row[b.len()]
 }
 
-/// The largest number of ZooKeeper's 32-bit settings.
+/// The maximum value of ZooKeeper's 32-bit settings.
 pub(crate) const INT_MAX: i64 = i32::MAX as i64;
-/// The smallest number of ZooKeeper's 32-bit settings.
+/// The minimum value of ZooKeeper's 32-bit settings.
 const INT_MIN: i64 = i32::MIN as i64;
 
 const fn int(min: i64, unit: Unit) -> Kind {

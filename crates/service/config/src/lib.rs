@@ -1,16 +1,21 @@
-//! The configuration of a server: `zoo.cfg`, JVM flags and the command line become one [`Config`].
+//! Server configuration: combines `zoo.cfg`, JVM flags and the command line into one [`Config`].
 //!
-//! This crate opens no file. It takes the bytes of the sources, and returns either a typed
-//! configuration or all errors at once. What a key means is declared once, in the table of
-//! [`keys`], from which the parser, the help text and the rows of `COMPAT.md` are made.
+//! This crate opens no files. It takes the bytes of the sources and returns either a typed
+//! configuration or all errors at once. Each key is declared once, in the [`keys`] table, which
+//! drives the parser, the help text and the rows of `COMPAT.md`.
 //!
-//! Each key is honoured, accepted with one warning, or refused; a refusal names the line, what is
-//! wrong and what is allowed. A key is ignored without a warning only if its value asks for what
-//! the server does anyway. Where ZooKeeper silently takes a default in place of a wrong value, this
-//! crate takes the same default and warns.
+//! Each key is honoured, accepted with one warning, or refused. A refusal states the line, what is
+//! wrong and what is allowed. Where ZooKeeper silently replaces an invalid value with a default,
+//! this crate uses the same default and warns.
 //!
-//! Deviations from ZooKeeper: properties that it reads from JVM flags only (`jute.maxbuffer`) also
-//! work in the file; files may be in UTF-8 or UTF-16.
+//! Deviations from ZooKeeper: properties that it reads only from JVM flags (`jute.maxbuffer`) also
+//! work in the file, and files may be in UTF-8 or UTF-16.
+//!
+//! # Invariants
+//!
+//! - No key is ignored silently, unless it could not change the server's behaviour or its value
+//!   matches what the server does anyway.
+//! - Parsing does not stop at the first error in a file: all errors are reported together.
 
 mod assemble;
 pub mod dynamic;
@@ -42,10 +47,10 @@ pub use model::{
 pub use sources::{Loaded, Sources};
 pub use start_script::{Launcher, START_SCRIPTS, Script, Variable, client_flags, variable_after};
 
-/// Reads one `zoo.cfg`. Errors and warnings call the file `name`.
+/// Parses one `zoo.cfg`. Errors and warnings refer to the file as `name`.
 ///
 /// # Errors
-/// All errors of the file, in the order of its lines.
+/// All errors in the file, in line order.
 pub fn parse(name: &str, bytes: &[u8]) -> Result<Loaded, Errors> {
     Sources::new().file(name, bytes).config()
 }

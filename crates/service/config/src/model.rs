@@ -1,7 +1,7 @@
 //! The typed configuration of a server. Names in parentheses are the keys of `zoo.cfg`.
 //!
-//! A `Config` that [`crate::Sources`] has made has passed every check. Its fields are public, so a
-//! test or a benchmark can change one afterwards; nothing checks it again. Times are `Duration`s,
+//! A `Config` built by [`crate::Sources`] has passed all validation. Its fields are public so that
+//! a test or benchmark can change them; such changes are not validated. Times are `Duration`s,
 //! sizes are in bytes, and `None` means "off" or "no limit".
 
 use std::collections::BTreeSet;
@@ -26,17 +26,17 @@ pub use web::{Admin, Encryption, HttpAccess, MetricsPort, Web};
 /// The configuration of a server.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Config {
-    /// The data folders, and how logs and snapshots are written.
+    /// The data directories, and how logs and snapshots are written.
     pub storage: Storage,
     /// The address and port for clients.
     pub listen: Listen,
-    /// The tick, and the session timeouts that clients can get.
+    /// The tick and the range of session timeouts.
     pub sessions: Sessions,
-    /// Limits on sizes, connections and requests, and what happens beyond them.
+    /// Limits on sizes, connections and requests, and what happens when they are exceeded.
     pub limits: Limits,
-    /// The authentication of clients, and whether access lists are checked.
+    /// Client authentication, and whether ACLs are checked.
     pub auth: Auth,
-    /// The four-letter words that are answered.
+    /// The enabled four-letter words.
     pub words: Words,
     /// How empty containers are found and deleted.
     pub containers: Containers,
@@ -44,90 +44,90 @@ pub struct Config {
     pub features: Features,
     /// TLS: for clients and between servers.
     pub tls: Tls,
-    /// SASL logins: of clients and between servers.
+    /// SASL authentication, of clients and between servers.
     pub logins: Logins,
     /// The HTTP ports: the admin server and the metrics.
     pub web: Web,
     /// The audit log.
     pub audit: Audit,
-    /// The other members, and how this server works with them; `None` for a standalone server.
+    /// The ensemble's members and replication settings; `None` for a standalone server.
     pub ensemble: Option<Ensemble>,
 }
 
 impl Default for Config {
-    /// What `quorate serve` uses without any source: port 2181, data in `./quorate-data`, and
-    /// otherwise ZooKeeper's defaults.
+    /// The configuration of `quorate serve` without any source: port 2181, data in
+    /// `./quorate-data`, and otherwise ZooKeeper's defaults.
     fn default() -> Self {
         Sources::new().config().expect("the table's defaults pass every check").config
     }
 }
 
-/// The data folders, and how logs and snapshots are written.
+/// The data directories, and how logs and snapshots are written.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Storage {
-    /// The folder with `myid`, and with the snapshots in its `version-2` (`dataDir`).
+    /// The directory that contains `myid` and, under `version-2`, the snapshots (`dataDir`).
     pub data_dir: PathBuf,
-    /// The folder with the transaction logs in its `version-2` (`dataLogDir`). On a disk of its own
-    /// a sync does not wait for the writing of snapshots.
+    /// The directory that contains the transaction logs, under `version-2` (`dataLogDir`). If it is
+    /// on a dedicated disk, an fsync does not wait for snapshot writes.
     pub data_log_dir: PathBuf,
-    /// Whether missing folders are created (`datadir.autocreate`). Turn it off where the folders
-    /// are on a mounted volume: if the mount is missing, the server then refuses to start, and does
-    /// not begin a new database beside it.
+    /// Whether missing directories are created (`datadir.autocreate`). Turn this off if the
+    /// directories are on a mounted volume: if the mount is missing, the server then refuses to
+    /// start instead of creating a new database.
     pub dir_autocreate: bool,
-    /// Whether a server without data is a new one, with an empty tree (`db.autocreate`). Otherwise
-    /// that needs a file `initialize` in the folder of the logs, which counts once. Without it a
-    /// member may have lost its disk, so it does not vote before it has synchronized with a leader.
+    /// Whether a server without data starts as a new server with an empty tree (`db.autocreate`).
+    /// If not, that requires an `initialize` file in the log directory, which applies once. Without
+    /// the file, a member may have lost its disk, so it does not vote until it has synchronized
+    /// with a leader.
     pub database_autocreate: bool,
-    /// Whether logs are replayed although there is no snapshot (`snapshot.trust.empty`). Otherwise
-    /// a missing snapshot counts as lost data, and the server refuses to start.
+    /// Whether logs are replayed even if there is no snapshot (`snapshot.trust.empty`). Otherwise a
+    /// missing snapshot is treated as data loss, and the server refuses to start.
     pub trust_empty_snapshot: bool,
-    /// A snapshot is taken after so many transactions at the latest, at least 2 (`snapCount`). The
-    /// server draws a number between half of this and all of it each time, so that the members do
-    /// not take theirs together. More transactions mean fewer writes, and a longer replay at a
-    /// start.
+    /// The maximum number of transactions between snapshots, at least 2 (`snapCount`). Each time,
+    /// the server picks a random number between half of this value and the full value, so that
+    /// members do not take snapshots simultaneously. A larger value means fewer disk writes and a
+    /// longer replay at startup.
     pub snapshot_after_txns: u32,
-    /// The same limit in bytes of log (`snapSizeLimitInKb`); the limit that is reached first
-    /// counts.
+    /// The same limit in bytes of log (`snapSizeLimitInKb`). Whichever limit is reached first
+    /// applies.
     pub snapshot_after_log_bytes: Option<u64>,
     /// The compression of new snapshots (`snapshot.compression.method`).
     pub snapshot_compression: SnapshotCompression,
-    /// Whether snapshots carry the last zxid that was applied
-    /// (`serializeLastProcessedZxid.enabled`).
+    /// Whether snapshots record the last applied zxid (`serializeLastProcessedZxid.enabled`).
     pub snapshot_last_zxid: bool,
-    /// Whether the server computes a digest of the tree, stores it, and compares it with those of
-    /// others (`digest.enabled`). It finds members whose trees differ.
+    /// Whether the server computes and stores a digest of the tree and compares it with the digests
+    /// of other members (`digest.enabled`). This detects members whose trees have diverged.
     pub digest: bool,
     /// Whether the transaction that ends a session lists the ephemeral nodes that it deletes
     /// (`closeSessionTxn.enabled`).
     pub close_session_lists_paths: bool,
-    /// When a log file is longer than this, a new one is begun (`txnLogSizeLimitInKb`). `None`
-    /// begins new ones with snapshots only.
+    /// The size above which the log rolls over to a new file (`txnLogSizeLimitInKb`). With `None`
+    /// it rolls over only at snapshots.
     pub log_roll_bytes: Option<u64>,
-    /// By how many bytes a log file grows at a time (`preAllocSize`). Syncs are faster while the
-    /// length of the file does not change. `None` reserves nothing.
+    /// How many bytes of a log file are preallocated at a time (`preAllocSize`). An fsync is faster
+    /// if the file length does not change. `None` disables preallocation.
     pub log_preallocate_bytes: Option<u64>,
-    /// How many committed transactions stay in memory for members that are behind, at least 500
-    /// (`commitLogCount`). Take what is written while a member restarts: a member that lacks more
-    /// is sent a part of the log from the disk, or a whole snapshot.
+    /// How many committed transactions are kept in memory for lagging members, at least 500
+    /// (`commitLogCount`). Size it for the writes made while a member restarts: a member that lags
+    /// further is sent log from disk, or a full snapshot.
     pub commit_log_txns: u32,
-    /// Whether a write is acknowledged only once it is on the disk (`forceSync`). Without it a
-    /// crash of the machine loses acknowledged writes.
+    /// Whether a write is acknowledged only after fsync (`forceSync`). If not, a machine crash
+    /// loses acknowledged writes.
     pub force_sync: bool,
-    /// A sync that takes longer than this is logged (`fsync.warningthresholdms`).
+    /// An fsync that takes longer than this is logged (`fsync.warningthresholdms`).
     pub sync_warning: Duration,
-    /// How many snapshots remain after a purge, at least 3 (`autopurge.snapRetainCount`). The logs
-    /// that these need remain as well.
+    /// How many snapshots a purge retains, at least 3 (`autopurge.snapRetainCount`). The logs that
+    /// those snapshots need are retained too.
     pub purge_keep_snapshots: u32,
-    /// The time between two purges of old snapshots and logs (`autopurge.purgeInterval`). `None`
-    /// purges nothing.
+    /// The interval between purges of old snapshots and logs (`autopurge.purgeInterval`). `None`
+    /// disables purging.
     pub purge_interval: Option<Duration>,
 }
 
-/// The compression of new snapshots. The extension of a snapshot's name says how to read it, so
-/// this can be changed at any time.
+/// The compression of new snapshots. A snapshot's file extension determines how it is read, so this
+/// setting can be changed at any time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SnapshotCompression {
-    /// The snapshot is written as it is.
+    /// No compression.
     None,
     /// gzip, extension `gz`.
     Gzip,
@@ -138,110 +138,113 @@ pub enum SnapshotCompression {
 /// The address and port for clients.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Listen {
-    /// What clients speak there.
+    /// Whether the port accepts plaintext, TLS or both.
     pub speaks: Speaks,
     /// A host name, or an IP address without brackets; `None` listens on all addresses of the
     /// machine.
     pub address: Option<String>,
-    /// The TCP port; 0 takes any free one.
+    /// The TCP port; 0 selects any free port.
     pub port: u16,
-    /// How many new connections the system queues until the server accepts them
-    /// (`clientPortListenBacklog`); `None` leaves it to the system.
+    /// The listen backlog: how many connections the OS queues until the server accepts them
+    /// (`clientPortListenBacklog`). `None` uses the system's limit.
     pub backlog: Option<u32>,
-    /// Whether TCP keepalive is on for connections of clients.
+    /// Whether TCP keepalive is enabled on client connections.
     pub tcp_keepalive: bool,
 }
 
-/// What is spoken on a port.
+/// Whether a port accepts plaintext, TLS or both.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Speaks {
     /// Plain text.
     Plain,
     /// TLS.
     Tls,
-    /// Either, as each client likes (`client.portUnification`).
+    /// Plaintext or TLS, at each client's choice (`client.portUnification`).
     Both,
 }
 
-/// The tick, and the session timeouts that clients can get.
+/// The tick and the range of session timeouts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Sessions {
-    /// The unit of several limits, at least 1 ms (`tickTime`). It must be the same on all members.
+    /// The time unit of several timeouts, at least 1 ms (`tickTime`). It must be the same on all
+    /// members.
     pub tick: Duration,
-    /// The shortest session timeout that a client can get (`minSessionTimeout`). If it is too
-    /// short, an election or a client's pause ends the session.
+    /// The shortest session timeout granted to a client (`minSessionTimeout`). If it is too short,
+    /// an election or a client pause expires the session.
     pub timeout_min: Duration,
-    /// The longest session timeout that a client can get, not below the shortest and at most
-    /// 2147483647 ms (`maxSessionTimeout`). The ephemeral nodes of a client that has died stay for
-    /// as long.
+    /// The longest session timeout granted to a client, from `timeout_min` to 2147483647 ms
+    /// (`maxSessionTimeout`). The ephemeral nodes of a dead client can remain for this long.
     pub timeout_max: Duration,
 }
 
-/// Limits on sizes, connections and requests, and what happens beyond them.
+/// Limits on sizes, connections and requests, and what happens when they are exceeded.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Limits {
-    /// The most connections from one IP address (`maxClientCnxns`). Clients behind one proxy or NAT
-    /// share an address.
+    /// The maximum number of connections from one IP address (`maxClientCnxns`). Clients behind the
+    /// same proxy or NAT share an address.
     pub connections_per_address: Option<u32>,
-    /// The most connections in all (`maxCnxns`). With `None` only the limit of open files counts.
+    /// The maximum total number of connections (`maxCnxns`). With `None` only the open file limit
+    /// applies.
     pub connections: Option<u32>,
     /// How long a connection may stay open before it has a session (`nio.sessionlessCnxnTimeout`).
     pub sessionless_timeout: Duration,
-    /// The longest frame that a client may send (`jute.maxbuffer`); a longer one closes its
-    /// connection. Set the same limit on all members and clients.
+    /// The largest frame that a client may send (`jute.maxbuffer`). The server closes a connection
+    /// that sends a larger one. Set the same limit on all members and clients.
     pub frame_size_max_bytes: u32,
-    /// How much longer than a frame a stored record may be, at least 1024
-    /// (`jute.maxbuffer.extrasize`). A transaction holds more than the request that it was made
-    /// from.
+    /// How much larger than a frame a stored record may be, at least 1024
+    /// (`jute.maxbuffer.extrasize`). A transaction is larger than the request it was created from.
     pub record_size_extra_bytes: u32,
-    /// When more requests than this are under way, connections that have one among them are not
-    /// read (`globalOutstandingLimit`).
+    /// When more requests than this are in flight, the server stops reading from connections that
+    /// have a request in flight (`globalOutstandingLimit`).
     pub outstanding_requests_max: u32,
-    /// A request longer than this counts as large (`largeRequestThreshold`); with `None` none does.
+    /// A request above this size counts as large (`largeRequestThreshold`). With `None` no request
+    /// does.
     pub large_request_threshold_bytes: Option<u32>,
-    /// How many bytes the large requests under way may have together (`largeRequestMaxBytes`). One
-    /// that does not fit closes its connection.
+    /// The maximum total size of large requests in flight (`largeRequestMaxBytes`). If a request
+    /// would exceed it, the server closes that request's connection.
     pub large_requests_max_bytes: u32,
-    /// A write that has waited longer than this is not begun, and its client gets an error
-    /// (`throttled_op_wait_time`). `None` begins all.
+    /// A write that has waited longer than this is not started, and its client gets an error
+    /// (`throttled_op_wait_time`). `None` disables the limit.
     pub throttled_request_wait: Option<Duration>,
-    /// When all connections stop being read, and what becomes of requests whose client is gone.
+    /// When the server stops reading from all connections, and how it handles requests of
+    /// disconnected clients.
     pub requests: RequestThrottle,
-    /// How fast new sessions may come.
+    /// The rate limit for new sessions.
     pub connection_throttle: ConnectionThrottle,
 }
 
-/// What happens while the whole server has too many requests under way.
+/// Backpressure for when the whole server has too many requests in flight.
 ///
-/// Unlike [`Limits::outstanding_requests_max`], this also holds up connections that have no request
-/// under way.
+/// Unlike [`Limits::outstanding_requests_max`], this also stalls connections that have no request
+/// in flight.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RequestThrottle {
-    /// With so many requests under way no connection is read (`request_throttle_max_requests`).
+    /// With this many requests in flight, the server reads from no connection
+    /// (`request_throttle_max_requests`).
     pub requests_max: Option<u32>,
-    /// How long such a connection waits before it looks again (`request_throttle_stall_time`).
+    /// How long a stalled connection waits before checking again (`request_throttle_stall_time`).
     pub stall: Duration,
     /// Whether a stale request is dropped with its connection (`request_throttle_drop_stale`);
     /// otherwise it is only counted.
     pub drop_stale: bool,
-    /// Whether a request that has waited is stale if its client has closed the connection meanwhile
+    /// Whether a waiting request becomes stale when its client closes the connection
     /// (`request_stale_connection_check`).
     pub stale_without_connection: bool,
 }
 
-/// A bucket of tokens that pays for new and renewed sessions. It spreads the load when all clients
-/// come back at once, for example after a failure of the network.
+/// A token bucket that limits the rate of new and renewed sessions. It spreads the load when all
+/// clients reconnect at once, for example after a network failure.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ConnectionThrottle {
-    /// The size of the bucket: how many tokens a burst of clients may take at once. `None` turns
-    /// the throttle off.
+    /// The bucket's capacity: how many tokens a burst of clients may use at once. `None` disables
+    /// the throttle.
     pub tokens: Option<u32>,
     /// The time between two refills.
     pub fill_time: Duration,
-    /// How many tokens a refill brings. Divided by `fill_time` it is the rate that can last.
+    /// How many tokens a refill adds. Divided by `fill_time`, this is the sustainable rate.
     pub fill_count: u32,
-    /// How long the drop probability stays before it may change again; `None` drops no connections
-    /// at random.
+    /// The minimum time between changes of the drop probability. `None` disables random dropping of
+    /// connections.
     pub freeze_time: Option<Duration>,
     /// How much the drop probability rises when there were too few tokens, 0 to 1.
     pub drop_increase: f64,
@@ -249,36 +252,36 @@ pub struct ConnectionThrottle {
     pub drop_decrease: f64,
     /// The drop probability falls while at most this share of the bucket is used, 0 to 1.
     pub decrease_ratio: f64,
-    /// Whether the next three count; otherwise each session costs one token.
+    /// Whether the next three weights apply. Otherwise each session costs one token.
     pub weights: bool,
-    /// What a new session costs that all members know.
+    /// The cost of a new global session.
     pub global_session_tokens: u32,
-    /// What it costs to go on with a session on a new connection.
+    /// The cost of resuming a session on a new connection.
     pub renewed_session_tokens: u32,
-    /// What a new session costs that only this server knows.
+    /// The cost of a new local session.
     pub local_session_tokens: u32,
 }
 
-/// The authentication of clients, and whether access lists are checked.
+/// Client authentication, and whether ACLs are checked.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Auth {
-    /// Whether access lists are ignored, so that every client may do everything (`skipACL`).
+    /// Whether ACL checks are skipped, so that every client may do everything (`skipACL`).
     pub skip_acl: bool,
     /// Whether clients can authenticate with name and password (scheme `digest`).
     pub digest: bool,
-    /// The hash of the scheme `digest`. It must be the same on all members and clients, since
-    /// access lists hold hashes.
+    /// The hash algorithm of the `digest` scheme. It must be the same on all members and clients,
+    /// because ACLs contain hashes.
     pub digest_algorithm: DigestAlgorithm,
-    /// `super:hash` of the superuser, for whom no access list counts; `None` for no superuser.
+    /// `super:hash` of the superuser, who bypasses all ACLs; `None` for no superuser.
     pub super_digest: Option<Secret>,
-    /// A connection must authenticate by one of these schemes before it may do anything else
-    /// (`enforce.auth.schemes`). Never empty; `None` asks for nothing.
+    /// A connection must authenticate with one of these schemes before it may do anything else
+    /// (`enforce.auth.schemes`). Never empty. With `None` authentication is optional.
     pub required_schemes: Option<BTreeSet<String>>,
-    /// The schemes that a server knows only if it is configured so.
+    /// The schemes that are available only if configured.
     pub further_schemes: FurtherSchemes,
 }
 
-/// The hash of the scheme `digest`.
+/// The hash algorithm of the `digest` scheme.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DigestAlgorithm {
     /// MD5.
@@ -307,18 +310,18 @@ pub enum DigestAlgorithm {
     Sha3_512,
 }
 
-/// A text that `Debug` does not show, so that it cannot get into logs.
+/// A string that `Debug` redacts, so that it cannot leak into logs.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Secret(String);
 
 impl Secret {
-    /// Hides a text.
+    /// Wraps a secret string.
     #[must_use]
     pub fn new(text: String) -> Self {
         Self(text)
     }
 
-    /// The text itself; not for logs.
+    /// Returns the secret. Do not log it.
     #[must_use]
     pub fn reveal(&self) -> &str {
         &self.0
@@ -331,17 +334,17 @@ impl fmt::Debug for Secret {
     }
 }
 
-/// The four-letter words that are answered.
+/// The enabled four-letter words.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Words {
     /// Every word that the server knows.
     All,
-    /// These words as they were written, and always `srvr`. Unknown words may be among them.
+    /// The configured words, plus `srvr`. The set may include unknown words.
     Only(BTreeSet<String>),
 }
 
 impl Words {
-    /// Whether this word is answered.
+    /// Whether this word is enabled.
     #[must_use]
     pub fn allow(&self, word: &str) -> bool {
         match self {
@@ -354,9 +357,9 @@ impl Words {
 /// How empty containers are found and deleted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Containers {
-    /// The time between two searches.
+    /// The interval between checks for empty containers.
     pub check_interval: Duration,
-    /// The most deletions in a minute, so that they do not hold up the writes of clients.
+    /// The maximum number of deletions per minute, so that they do not delay client writes.
     pub deletions_per_minute_max: u32,
     /// A container that never had a child is deleted after this time; `None` keeps it.
     pub never_used_after: Option<Duration>,
@@ -365,21 +368,22 @@ pub struct Containers {
 /// Optional features of the service.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Features {
-    /// Whether clients can create nodes with a time to live (`extendedTypesEnabled`). It must be
-    /// the same on all members: it changes how the owner of a node is read.
+    /// Whether clients can create TTL nodes (`extendedTypesEnabled`). It must be the same on all
+    /// members, because it changes how a node's owner field is interpreted.
     pub extended_types: bool,
-    /// Whether owners of nodes with a time to live are read as ZooKeeper 3.5.3 wrote them
+    /// Whether the owner field of TTL nodes is interpreted in the format of ZooKeeper 3.5.3
     /// (`emulate353TTLNodes`).
     pub ttl_of_353: bool,
     /// Whether writes beyond a hard quota are refused (`enforceQuota`); otherwise they are only
     /// logged.
     pub enforce_quota: bool,
-    /// Whether clients can change the members while the ensemble runs (`reconfigEnabled`).
+    /// Whether clients can reconfigure the running ensemble (`reconfigEnabled`).
     pub reconfig: bool,
     /// Whether a member without a quorum serves reads to clients that accept a read-only server
     /// (`readonlymode.enabled`). The four-letter word `isro` is allowed with it.
     pub read_only_mode: bool,
-    /// Whether reads in an ensemble are linearizable if the session does not say what it wants
-    /// (`quorate.reads`). Each then costs a round to a quorum, or to the leader's lease.
+    /// Whether reads in an ensemble are linearizable unless the session requests otherwise
+    /// (`quorate.reads`). Each read then costs a round trip to a quorum, or to the leader if it
+    /// holds a lease.
     pub linearizable_reads: bool,
 }

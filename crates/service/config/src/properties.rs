@@ -1,12 +1,13 @@
-//! Reads `zoo.cfg` as Java does, with limits, and with errors that name the line.
+//! Parses `zoo.cfg` as Java does, but with size limits and with line numbers in errors.
 //!
-//! The crate [`java`] has the rules of such files. Text beyond ASCII has two readings, UTF-8 and
-//! ZooKeeper's, and an [`Entry`] keeps both.
+//! The [`java_config`] crate implements the file syntax. Non-ASCII text can be decoded as UTF-8 or
+//! the way ZooKeeper decodes it, and an [`Entry`] keeps both results.
 //!
-//! Deviation: it is an error if a backslash at the end of a line joins the line to another entry.
-//! Nobody means that: it is the end of a Windows path.
+//! Deviation: it is an error if a trailing backslash joins a line to the next entry. That is never
+//! intended: the backslash is the end of a Windows path.
 //!
-//! The reader never panics, and needs memory in proportion to its input, which is limited.
+//! The parser never panics, and its memory use is proportional to its input, which is limited in
+//! size.
 
 use std::sync::Arc;
 
@@ -15,22 +16,22 @@ use crate::keys::{self, Kind};
 use java_config::Logical;
 pub use java_config::{end_last_line, without, write_entry};
 
-/// The largest file that is read; a real `zoo.cfg` has a few KiB.
+/// The maximum file size; a real `zoo.cfg` has a few KiB.
 pub const FILE_SIZE_MAX_BYTES: usize = 1024 * 1024;
 
-/// The most entries in one file; the largest known ensembles need some hundreds.
+/// The maximum number of entries in a file; the largest known ensembles need a few hundred.
 pub const ENTRIES_MAX: usize = 4096;
 
-/// One `key=value` of a file, unescaped and without the blanks around both, as in ZooKeeper.
+/// One `key=value` of a file, with both sides unescaped and trimmed, as in ZooKeeper.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {
     /// The key.
     pub key: String,
     /// The value, read as UTF-8 if it is valid UTF-8; empty if there is none.
     pub value: String,
-    /// The value as ZooKeeper reads it, a character for each byte, if that differs.
+    /// The value as ZooKeeper decodes it, one character per byte, if that differs.
     pub latin_1: Option<String>,
-    /// The line on which the entry begins, from 1.
+    /// The 1-based line on which the entry begins.
     pub line: u32,
 }
 
@@ -39,12 +40,13 @@ pub struct Entry {
 pub struct Properties {
     /// The entries in the order of the file, repeated keys included.
     pub entries: Vec<Entry>,
-    /// Every bad escape with its line, or the limit that is passed; empty if all could be read.
+    /// Every invalid escape with its line, or the limit that was exceeded; empty if the whole file
+    /// was parsed.
     pub errors: Vec<Error>,
 }
 
-/// Reads a file, which errors call `name`. The entries that can be read are returned beside the
-/// errors, so that errors of their values can be reported at the same time.
+/// Parses a file, which errors refer to as `name`. Valid entries are returned along with the
+/// errors, so that invalid values can be reported in the same run.
 #[must_use]
 pub fn read(name: &str, bytes: &[u8]) -> Properties {
     let source: Arc<str> = Arc::from(name);
@@ -95,8 +97,8 @@ pub fn read(name: &str, bytes: &[u8]) -> Properties {
     Properties { entries, errors }
 }
 
-/// The text of a file as it may be shown: without the keys that hold secrets, or may do so by their
-/// names.
+/// Returns the text of a file for display, without the keys that hold secrets or whose names
+/// suggest that they do.
 #[must_use]
 pub fn without_secrets(bytes: &[u8]) -> String {
     let is_secret = |key: &str| {
@@ -108,8 +110,8 @@ pub fn without_secrets(bytes: &[u8]) -> String {
     String::from_utf8_lossy(&without(bytes, is_secret)).into_owned()
 }
 
-/// The first line that was hardly meant to continue the one before: it sets a known key, or it is a
-/// comment after a path.
+/// Finds the first continuation line that was probably not meant as one: it sets a known key, or it
+/// is a comment after a path.
 fn swallowed(entry: &Logical) -> Option<u32> {
     let mut parts = entry.parts();
     let first = parts.next().unwrap_or_default();

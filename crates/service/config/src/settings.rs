@@ -1,11 +1,11 @@
-//! Brings the entries of all sources together, key by key, and answers typed questions about them.
+//! Merges the entries of all sources by key and provides typed access to them.
 //!
-//! Later sources override earlier ones. If one source has a key twice, the last entry counts, and
-//! there is a warning. Only the value of the entry that counts is read. The disposition of its key
-//! is carried out here for all keys alike: a warning if it is ignored, an error if it is refused.
+//! Later sources override earlier ones. If a source has a key twice, the last entry wins, with a
+//! warning. Only the value of the winning entry is parsed. The key's disposition is applied here
+//! for all keys: a warning if the key is ignored, an error if it is refused.
 //!
-//! Errors are collected. After a bad value the default is used, so that one mistake does not cause
-//! further errors.
+//! Errors are collected. An invalid value is replaced by the default, so that one mistake does not
+//! cause further errors.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -22,7 +22,7 @@ use wire::quorum::Membership;
 pub(crate) struct Entry {
     pub(crate) key: String,
     pub(crate) value: String,
-    /// The value as ZooKeeper reads it, a character for each byte, if that differs: see `text`.
+    /// The value as ZooKeeper decodes it, one character per byte, if that differs.
     pub(crate) latin_1: Option<String>,
     pub(crate) at: At,
 }
@@ -32,7 +32,7 @@ impl Entry {
         Entry { key: key.to_owned(), value: value.to_owned(), latin_1: None, at }
     }
 
-    /// An entry of the file that is called `source`.
+    /// Creates an entry of the file named `source`.
     pub(crate) fn of_file(entry: properties::Entry, source: &Arc<str>) -> Entry {
         let properties::Entry { key, value, latin_1, line } = entry;
         Entry { key, value, latin_1, at: At { source: Arc::clone(source), line: Some(line) } }
@@ -57,7 +57,7 @@ pub(crate) enum Names {
     CommandLine,
 }
 
-/// The entry that counts for a key, with the key's row and the parsed value.
+/// The winning entry for a key, with the key's row and the parsed value.
 #[derive(Clone)]
 pub(crate) struct Setting {
     pub(crate) entry: Entry,
@@ -65,21 +65,22 @@ pub(crate) struct Setting {
     pub(crate) value: Value,
 }
 
-/// The entries that count, by the canonical names of their keys.
+/// The winning entries, by canonical key name.
 #[derive(Default)]
 pub(crate) struct Settings {
     map: BTreeMap<String, Setting>,
-    /// All `-D` flags, unknown ones too.
+    /// All `-D` flags, including unknown ones.
     pub(crate) flags: BTreeMap<String, String>,
-    /// The names of those that a JAAS file refers to.
+    /// The names of the flags that a JAAS file refers to.
     pub(crate) used_flags: Vec<String>,
-    /// Keys whose value was an error. They count as set, so no error says that they are missing.
+    /// Keys with an invalid value. They count as set, so that they are not also reported as
+    /// missing.
     bad: BTreeSet<String>,
-    /// Errors that matter only in an ensemble, with their keys. They are held back until it is
-    /// known whether this server runs alone.
+    /// Errors that matter only in an ensemble, with their keys. They are deferred until it is known
+    /// whether this server runs standalone.
     between_servers: Vec<(String, Error)>,
-    /// Unknown keys of the file that resemble a known one: by the known name, the line and what was
-    /// written.
+    /// Unknown keys in the file that resemble a known key. Maps the known name to the line and the
+    /// spelling found.
     pub(crate) misspelt: BTreeMap<&'static str, (u32, String)>,
     pub(crate) warnings: Vec<Warning>,
     pub(crate) errors: Vec<Error>,
@@ -102,14 +103,15 @@ impl Settings {
         settings
     }
 
-    /// Sets a key whose value follows from another line.
+    /// Sets a key whose value is implied by another line.
     pub(crate) fn imply(&mut self, name: &str, value: &str, at: &At) {
         let key = keys::named(name).expect("callers name keys of the table");
         let setting = self.admit(key, &Entry::new(name, value, at.clone()), Names::File);
         self.map.extend(setting.map(|setting| (name.to_owned(), setting)));
     }
 
-    /// The value of any `-D` flag, for `${name}` in a JAAS file. The flag then has an effect.
+    /// Returns the value of any `-D` flag, for `${name}` in a JAAS file, and marks the flag as
+    /// used.
     pub(crate) fn take_flag(&mut self, name: &str) -> Option<String> {
         let unknown = format!("{name}: {UNKNOWN}");
         self.warnings.retain(|warning| !warning.text.starts_with(&unknown));
@@ -178,7 +180,7 @@ impl Settings {
         self.warn(&entry.at, format!("{name}: {UNKNOWN}{hint}"));
     }
 
-    /// Reads the value and carries out the disposition; `None` if there was an error.
+    /// Parses the value and applies the key's disposition. Returns `None` on error.
     fn admit(&mut self, key: &'static Key, entry: &Entry, from: Names) -> Option<Setting> {
         let parsed = match value::parse(key, &entry.value) {
             Ok(parsed) => parsed,
@@ -191,8 +193,8 @@ impl Settings {
         accepted.then(|| Setting { entry: entry.clone(), key, value: parsed.value })
     }
 
-    /// Handles a value that cannot be read. Where ZooKeeper would start with its default, so does
-    /// this server, with a warning; otherwise it is an error.
+    /// Handles an invalid value. Where ZooKeeper would start with its default, this server does
+    /// too, with a warning. Otherwise the value is an error.
     fn take_default_or_reject(&mut self, key: &Key, entry: &Entry, from: Names, wrong: Wrong) {
         let is_ours = from == Names::CommandLine || key.is_checked_by_zookeeper();
         if let (false, Disposition::Ignored { reason, .. }) = (is_ours, key.disposition) {
@@ -212,28 +214,28 @@ impl Settings {
         }
     }
 
-    /// Holds the last error back if its key matters only in an ensemble.
+    /// Defers the last error if its key matters only in an ensemble.
     fn leave_to_ensembles(&mut self, key: &Key, entry: &Entry) {
         if key.is_between_servers() {
             self.between_servers.extend(self.errors.pop().map(|error| (entry.key.clone(), error)));
         }
     }
 
-    /// This server runs alone: errors of keys that matter only in an ensemble become warnings.
+    /// Marks this server as standalone: deferred errors become warnings.
     pub(crate) fn run_alone(&mut self) {
         for (key, error) in std::mem::take(&mut self.between_servers) {
             self.warn(error.at(), format!("{key}: without effect: this server runs alone"));
         }
     }
 
-    /// This server has others: the errors that were held back count, unless [`Settings::run_alone`]
-    /// was called before.
+    /// Marks this server as part of an ensemble: deferred errors are reported, unless
+    /// [`Settings::run_alone`] was called first.
     pub(crate) fn run_with_others(&mut self) {
         let errors = std::mem::take(&mut self.between_servers);
         self.errors.extend(errors.into_iter().map(|(_, error)| error));
     }
 
-    /// Adds the warning or the error that the key's row asks for. Returns whether the value is
+    /// Adds the warning or error that the key's disposition requires. Returns whether the value is
     /// accepted.
     fn dispose(&mut self, key: &Key, entry: &Entry, parsed: &Parsed) -> bool {
         let expected = |unless: Option<&str>| {
@@ -307,14 +309,14 @@ impl Settings {
         all.filter(|(_, setting)| setting.key.disposition == Disposition::Honoured)
     }
 
-    /// The settings whose keys begin so: those of a family, as `authProvider.`.
+    /// The settings of a family: those whose keys have the given prefix, such as `authProvider.`.
     pub(crate) fn family(&self, beginning: &str) -> impl Iterator<Item = &Setting> {
         let from_there = self.map.range(beginning.to_owned()..);
         let of_family = from_there.take_while(move |(name, _)| name.starts_with(beginning));
         of_family.map(|(_, setting)| setting)
     }
 
-    /// The settings that are system properties for ZooKeeper, with values that may be shown.
+    /// The settings that are system properties in ZooKeeper, with secrets redacted.
     pub(crate) fn properties(&self) -> Vec<(String, String)> {
         let property = |(name, setting): (&String, &Setting)| {
             let flag = match setting.key.spelling {
@@ -333,12 +335,12 @@ impl Settings {
         properties
     }
 
-    /// Whether a source sets the key, even if its value was an error.
+    /// Whether a source sets the key, even if its value is invalid.
     pub(crate) fn mentions(&self, name: &str) -> bool {
         self.map.contains_key(name) || self.bad.contains(name)
     }
 
-    /// Whether a source sets the key, and that has an effect.
+    /// Whether a source sets the key and the key is honoured.
     pub(crate) fn counts(&self, name: &str) -> bool {
         self.setting(name).is_some_and(|setting| setting.key.disposition == Disposition::Honoured)
     }
@@ -352,7 +354,7 @@ impl Settings {
         lines
     }
 
-    /// The value of a source, or else the table's default, or else `None`.
+    /// The configured value, or else the table's default, or else `None`.
     fn value(&self, name: &str) -> Option<Value> {
         if let Some(setting) = self.map.get(name) {
             return Some(setting.value.clone());
@@ -364,7 +366,7 @@ impl Settings {
         }
     }
 
-    /// A whole number; `None` if no source sets it and there is no fixed default.
+    /// An integer; `None` if no source sets it and there is no fixed default.
     pub(crate) fn int_if_set(&self, name: &str) -> Option<i64> {
         match self.value(name)? {
             Value::Int(number) => Some(number),
@@ -372,17 +374,17 @@ impl Settings {
         }
     }
 
-    /// A whole number with a fixed default.
+    /// An integer with a fixed default.
     pub(crate) fn int(&self, name: &str) -> i64 {
         self.int_if_set(name).expect("the row is a number with a default")
     }
 
-    /// A number of things, at least 0.
+    /// A count, at least 0.
     pub(crate) fn count(&self, name: &str) -> u32 {
         u32::try_from(self.int(name).max(0)).unwrap_or(u32::MAX)
     }
 
-    /// A number of things, where 0 and less is "off".
+    /// A count, where 0 or less means "off".
     pub(crate) fn count_unless_off(&self, name: &str) -> Option<u32> {
         Some(self.count(name)).filter(|&count| count > 0)
     }
@@ -391,12 +393,12 @@ impl Settings {
         millis(self.int(name))
     }
 
-    /// A time, where 0 and less is "off".
+    /// A duration, where 0 or less means "off".
     pub(crate) fn millis_unless_off(&self, name: &str) -> Option<Duration> {
         Some(self.millis(name)).filter(|time| !time.is_zero())
     }
 
-    /// A size given in KiB, in bytes, where 0 and less is "off".
+    /// A size configured in KiB, converted to bytes, where 0 or less means "off".
     pub(crate) fn kib_unless_off(&self, name: &str) -> Option<u64> {
         u64::try_from(self.int(name)).ok().filter(|&kib| kib > 0).map(|kib| kib * 1024)
     }
@@ -441,7 +443,7 @@ fn is_of_membership(key: &Key) -> bool {
     key.is_family() && Membership::is_key(key.name)
 }
 
-/// Milliseconds as a time; less than 0 is 0.
+/// Converts milliseconds to a duration. Negative values become 0.
 pub(crate) fn millis(number: i64) -> Duration {
     Duration::from_millis(u64::try_from(number).unwrap_or(0))
 }

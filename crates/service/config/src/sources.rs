@@ -1,7 +1,7 @@
-//! The sources of settings, and the order in which they override each other.
+//! The sources of settings and their precedence.
 //!
 //! The file overrides JVM flags, as in ZooKeeper, and the command line overrides both. Without a
-//! file the defaults of `quorate serve` count; a file must name its data folder and port.
+//! file, the defaults of `quorate serve` apply. A file must set the data directory and the port.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -23,8 +23,8 @@ pub struct Loaded {
     pub config: Config,
     /// Warnings for the operator, in the order of the sources and of their lines.
     pub warnings: Vec<Warning>,
-    /// What the sources set, by the names of ZooKeeper's system properties, sorted. Secrets are
-    /// hidden.
+    /// The explicit settings, sorted by the names of ZooKeeper's system properties. Secrets are
+    /// redacted.
     pub properties: Vec<(String, String)>,
     /// Every setting that has an effect, with its source.
     pub effective: Vec<Effective>,
@@ -32,9 +32,10 @@ pub struct Loaded {
 
 /// The sources of one configuration.
 ///
-/// A source overrides earlier ones of its own kind. Between the kinds the order of the calls does
+/// A source overrides earlier sources of the same kind. Across kinds, the order of the calls does
 /// not matter: the file overrides flags, and the command line overrides both. No call fails before
-/// [`Sources::config`]. There is no `Debug`, since the sources hold secrets as they were written.
+/// [`Sources::config`]. The type does not implement `Debug`, because the sources hold secrets in
+/// plain text.
 #[derive(Clone, Default)]
 pub struct Sources {
     flags: Vec<Layer>,
@@ -42,7 +43,7 @@ pub struct Sources {
     properties: Vec<(String, String)>,
     files: Vec<Layer>,
     command_line: Vec<Layer>,
-    /// The last file, for the error that it lacks a key; `None` if no key can be missing.
+    /// The name of the last file, for errors about missing keys; `None` if no keys are required.
     file_name: Option<Arc<str>>,
     static_file: Option<PathBuf>,
     my_id: Option<u64>,
@@ -51,7 +52,7 @@ pub struct Sources {
 }
 
 impl Sources {
-    /// No source, so all defaults count.
+    /// Creates an empty set of sources, so that all defaults apply.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
@@ -64,7 +65,7 @@ impl Sources {
         self.pieces(&[Piece::new(text, at)], Vec::new())
     }
 
-    /// Adds flags that come from several places, and the warnings about those places.
+    /// Adds flags collected from several locations, and the warnings about those locations.
     pub(crate) fn pieces(mut self, pieces: &[Piece], warnings: Vec<Warning>) -> Self {
         let flags = flags::read(pieces);
         self.warnings.extend(warnings);
@@ -74,8 +75,8 @@ impl Sources {
         self
     }
 
-    /// Adds a file. `name` is its path: errors and warnings name it, and an ensemble keeps its
-    /// changed configurations beside it.
+    /// Adds a file. `name` is its path, which errors and warnings refer to. An ensemble stores its
+    /// dynamic configurations next to it.
     #[must_use]
     pub fn file(mut self, name: &str, bytes: &[u8]) -> Self {
         let source: Arc<str> = Arc::from(name);
@@ -83,16 +84,16 @@ impl Sources {
         let entry = |entry| Entry::of_file(entry, &source);
         let entries = read.entries.into_iter().map(entry).collect();
         self.files.push(Layer { entries, names: Names::File });
-        // A key may be in the part of a file that could not be read, so none counts as missing
-        // then.
+        // Report no missing keys after a parse error: they may be in the part that could not be
+        // parsed.
         self.file_name = Some(source).filter(|_| read.errors.is_empty());
         self.errors.extend(read.errors);
         self.static_file = Some(PathBuf::from(name));
         self
     }
 
-    /// Says which server of an ensemble this is. The file `myid` may then be missing; if it is
-    /// there, it must have the same id.
+    /// Sets this server's id in the ensemble. The `myid` file is then optional, but if it exists it
+    /// must have the same id.
     #[must_use]
     pub fn my_id(mut self, id: u64) -> Self {
         self.my_id = Some(id);
@@ -131,7 +132,7 @@ impl Sources {
         self
     }
 
-    /// The configuration that the sources make together, if there are no other files.
+    /// Builds the configuration, assuming that no other files exist.
     ///
     /// # Errors
     /// As [`Sources::config_with_files`].
@@ -139,7 +140,7 @@ impl Sources {
         self.config_with_files(&|_| Ok(None))
     }
 
-    /// The configuration that the sources make together, if no folder holds data yet.
+    /// Builds the configuration, assuming that no directory contains data yet.
     ///
     /// # Errors
     /// As [`Sources::config_on_disk`].
@@ -150,12 +151,12 @@ impl Sources {
         })
     }
 
-    /// The configuration that the sources make together. `read` reads the other files of an
-    /// ensemble: `myid`, and those that list the servers. `look` says what a folder holds, in case
-    /// a name beyond ASCII could mean several folders.
+    /// Builds the configuration. `read` reads the other files of an ensemble: `myid` and the files
+    /// that list the servers. `look` inspects a directory, in case a non-ASCII name could refer to
+    /// several directories.
     ///
     /// # Errors
-    /// All errors, in the order of the sources and of their lines, then those of other files.
+    /// All errors, ordered by source and line, followed by the errors in other files.
     pub fn config_on_disk(self, read: ReadFile<'_>, look: LookAt<'_>) -> Result<Loaded, Errors> {
         let layers: Vec<Layer> =
             [self.flags, self.files, self.command_line].into_iter().flatten().collect();
@@ -189,7 +190,7 @@ impl Sources {
     }
 }
 
-/// The keys of the positional arguments, and the values that they have if the argument is missing.
+/// The keys of the positional arguments, each with its value if the argument is omitted.
 const POSITIONS: [(&str, Option<&str>); 4] =
     [("clientPort", None), ("dataDir", None), ("tickTime", None), ("maxClientCnxns", Some("0"))];
 

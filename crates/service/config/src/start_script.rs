@@ -1,13 +1,14 @@
-//! Finds the JVM flags that a server would get from the script that starts it, and from the JVM.
+//! Determines the JVM flags that a server would get from its start script and from the JVM.
 //!
-//! `zkServer.sh` runs `zookeeper-env.sh` and then `java.env` from its configuration directory. These
-//! scripts may change any variable. It then starts Java with the flags in `SERVER_JVMFLAGS`,
-//! followed by those in `JVMFLAGS`. If `ZOO_DATADIR_AUTOCREATE_DISABLE` is set, it adds a flag before
-//! them. Kafka's script has variables of its own, and the JVM reads [`java_config::OPTION_VARIABLES`]. If two
-//! flags set the same property the last one counts, and `zoo.cfg` overrides all.
+//! `zkServer.sh` runs `zookeeper-env.sh` and then `java.env` from its configuration directory.
+//! These scripts may change any variable. It then starts Java with the flags in `SERVER_JVMFLAGS`,
+//! followed by those in `JVMFLAGS`. If `ZOO_DATADIR_AUTOCREATE_DISABLE` is set, it adds a flag
+//! before them. Kafka's script has its own variables, and the JVM reads
+//! [`java_config::OPTION_VARIABLES`]. If two flags set the same property, the last one wins, and
+//! `zoo.cfg` overrides all flags.
 //!
-//! Deviation: nothing is run. Plain assignments are read. Where something else could hold `-D`
-//! flags, a warning names the line.
+//! Deviation: no script is executed. Only plain assignments are evaluated. If any other construct
+//! could set `-D` flags, a warning names the line.
 
 mod evaluate;
 mod script;
@@ -27,22 +28,22 @@ pub const START_SCRIPTS: [&str; 2] = ["zookeeper-env.sh", "java.env"];
 /// The path of a script, and its bytes or the reason why it cannot be read.
 pub type Script = (String, Result<Vec<u8>, String>);
 
-/// Looks up a variable of the environment; `None` if it is not set.
+/// Looks up an environment variable; `None` if it is not set.
 pub type Variable<'a> = &'a dyn Fn(&str) -> Option<String>;
 
 /// The script that would start a ZooKeeper server with this configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Launcher {
-    /// `zkServer.sh`. Kafka's variables may then be meant for a broker on the same host, so they are
-    /// only warned of.
+    /// `zkServer.sh`. Kafka's variables may be meant for a broker on the same host, so they only
+    /// cause a warning.
     ZooKeeper,
     /// Kafka's `zookeeper-server-start.sh`.
     Kafka,
 }
 
 impl Sources {
-    /// Adds the flags that the start script would pass: `variable` tells those of its environment,
-    /// and `scripts` are the [`START_SCRIPTS`] that are there.
+    /// Adds the flags that the start script would pass. `variable` looks up its environment
+    /// variables, and `scripts` are the [`START_SCRIPTS`] that exist.
     #[must_use]
     pub fn start_script(
         self,
@@ -88,8 +89,8 @@ fn unread(shell: &Shell<'_>, read: &[&str]) -> Vec<Warning> {
     flags.chain(ports).collect()
 }
 
-/// The variables with flags for a client, as they are after the scripts, and warnings about flags
-/// that only a shell could compute.
+/// Returns the client flag variables after evaluating the scripts, and warnings about flags that
+/// only a shell could compute.
 #[must_use]
 pub fn client_flags(
     variable: Variable<'_>,
@@ -101,14 +102,14 @@ pub fn client_flags(
     (values, shell.into_warnings())
 }
 
-/// The value that a variable has after the scripts: what they assign, or that of the environment.
-/// Empty if it has none, or if only a shell could know it.
+/// Returns a variable's value after evaluating the scripts, which start from the environment. The
+/// result is empty if the variable is unset or only a shell could compute it.
 #[must_use]
 pub fn variable_after(variable: Variable<'_>, scripts: &[Script], name: &str) -> String {
     text_of(&Shell::after(variable, scripts, &[]).flags_of(name))
 }
 
-/// Empty if a piece is unknown.
+/// Concatenates the pieces. The result is empty if any piece is unknown.
 fn text_of(pieces: &[Piece]) -> String {
     pieces.iter().map(|piece| piece.text.as_deref()).collect::<Option<String>>().unwrap_or_default()
 }

@@ -1,4 +1,4 @@
-//! Tests whole configurations: what is accepted, with which warnings, and how errors read.
+//! Tests whole configurations: what is accepted, and the text of warnings and errors.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -17,7 +17,7 @@ mod samples;
 mod sources;
 mod tls;
 
-/// A file that is complete, and the lines of a test after it.
+/// Returns a minimal valid file followed by `lines`.
 fn complete(lines: &str) -> String {
     format!("dataDir=/d\nclientPort=2181\n{lines}")
 }
@@ -32,7 +32,7 @@ fn outcome(result: Result<Loaded, Errors>) -> String {
     }
 }
 
-/// What becomes of lines that follow a complete file of two lines.
+/// Checks the outcome of appending `lines` to a minimal two-line file.
 fn check(lines: &str, expected: Expect) {
     expected.assert_eq(&outcome(parse("zoo.cfg", complete(lines).as_bytes())));
 }

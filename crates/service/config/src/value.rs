@@ -1,13 +1,12 @@
-//! Turns the text of a value into the type that its key takes, or says what is wrong and what is
-//! allowed.
+//! Parses the text of a value into its key's type, or reports what is wrong and what is allowed.
 //!
-//! Every text gives a value or a [`Wrong`]. The result does not depend on other keys.
+//! Every text yields either a value or a [`Wrong`]. The result does not depend on other keys.
 
 use std::time::Duration;
 
 use crate::keys::{Fallback, INT_MAX, Key, Kind, Spelling, Unit};
 
-/// A value in the type that its key takes.
+/// A parsed value of the key's type.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Value {
     Int(i64),
@@ -17,17 +16,17 @@ pub(crate) enum Value {
     Text(String),
 }
 
-/// Why a text is not a value of its key.
+/// Why a text is not a valid value for its key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Wrong {
     pub(crate) wrong: String,
     pub(crate) allowed: String,
-    /// Whether Java cannot read the text as a number either. For some keys ZooKeeper then uses the
+    /// Whether Java also fails to parse the text as a number. For some keys ZooKeeper then uses the
     /// default.
     pub(crate) is_unreadable: bool,
 }
 
-/// A value, and a note for the operator if it was not read as one might expect.
+/// A value, and a note for the operator if its interpretation may be surprising.
 pub(crate) struct Parsed {
     pub(crate) value: Value,
     pub(crate) note: Option<&'static str>,
@@ -81,7 +80,7 @@ pub(crate) fn parse(key: &Key, text: &str) -> Result<Parsed, Wrong> {
     }
 }
 
-/// The value for messages: short, on one line, and hidden if it is a secret.
+/// Formats a value for messages: truncated, on one line, and redacted if it is a secret.
 pub(crate) fn shown(kind: Kind, text: &str) -> String {
     if kind == Kind::Secret {
         return "***".to_owned();
@@ -93,7 +92,7 @@ pub(crate) fn shown(kind: Kind, text: &str) -> String {
     shown.chars().map(|c| if c.is_control() { '\u{fffd}' } else { c }).collect()
 }
 
-/// Longer values are cut in messages, so that a message remains one line.
+/// Longer values are truncated in messages, so that a message fits on one line.
 const SHOWN_MAX_CHARS: usize = 80;
 
 fn not_whole(unit: Unit) -> String {
@@ -106,8 +105,8 @@ fn not_whole(unit: Unit) -> String {
     }
 }
 
-/// Reads a whole number. Most properties follow Java's `decode`, where `0x` begins a hexadecimal
-/// and a leading zero an octal number.
+/// Parses an integer. Most properties follow Java's `decode`, where `0x` starts a hexadecimal
+/// number and a leading zero an octal number.
 fn parse_int(key: &Key, text: &str) -> Option<(i64, Option<&'static str>)> {
     if key.spelling == Spelling::Own || DECIMAL.contains(&key.name) {
         return text.parse().ok().map(|number| (number, None));

@@ -1,6 +1,6 @@
-//! Reads a server's `version-2` directory and writes its contents anew with this crate's writers:
-//! the newest snapshot by the method given, and the records after it in a log of their own. For
-//! checks by hand that ZooKeeper starts on what is written here.
+//! Reads a server's `version-2` directory and rewrites its contents with this crate's writers: the
+//! newest snapshot with the given compression, and the later records in new log files. Use it to
+//! check manually that ZooKeeper starts on files written by this crate.
 //!
 //! `cargo run -p storage --example rewrite -- <from> <to> [gz|snappy]`
 

@@ -1,14 +1,15 @@
-//! New directories, and what keeps their names.
+//! Durable creation of directories.
 //!
-//! A directory is a name in the one above it, which a power failure can take with all that was
-//! synced below. So every name is durable before anything is put there.
+//! A directory is an entry in its parent. A power failure can lose that entry, and with it
+//! everything that was synced inside the directory. So the parent is synced before anything is
+//! stored in a new directory.
 
 use crate::error::At;
 use crate::{Disk, Error};
 use std::io;
 use std::path::Path;
 
-/// Makes a directory and those above it that are missing, each durably before the next.
+/// Creates a directory and its missing ancestors, making each durable before creating the next.
 ///
 /// # Errors
 /// [`Error::Io`].
@@ -17,7 +18,7 @@ pub fn make_dir<D: Disk>(disk: &D, dir: &Path) -> Result<(), Error> {
     for ancestor in dir.ancestors().filter(|ancestor| !ancestor.as_os_str().is_empty()) {
         if disk.exists(ancestor).at(ancestor)? {
             if !missing.is_empty() {
-                // The process that has made it may have ended before it synced the name.
+                // The process that created it may have died before it synced the parent.
                 sync_name(disk, ancestor)?;
             }
             break;
@@ -31,7 +32,8 @@ pub fn make_dir<D: Disk>(disk: &D, dir: &Path) -> Result<(), Error> {
     Ok(())
 }
 
-/// Makes the name of a directory durable. Who may not read the one above it cannot.
+/// Makes a directory's entry in its parent durable. Does nothing if the process may not read the
+/// parent, because it then cannot sync it.
 ///
 /// # Errors
 /// [`Error::Io`].
@@ -58,7 +60,7 @@ mod tests {
         for seed in 0..100 {
             let disk = SimulatedDisk::new(MetadataMode::Strict);
             let mut rng = Rng::new(seed);
-            // An earlier start was killed before it had synced this one.
+            // An earlier process was killed before it synced this directory's parent.
             disk.create_dir_all(Path::new("/data")).unwrap();
             make_dir(&disk, Path::new("/data/raft/version-2")).unwrap();
             disk.crash(&mut rng);

@@ -1,8 +1,8 @@
-//! The disk as this crate sees it: a few operations on files and directories, each of which may
-//! fail.
+//! The disk abstraction: a few operations on files and directories, each of which may fail.
 //!
-//! A server implements it over `std::fs`, tests and the simulator over memory. Nothing here is
-//! durable until a sync says so: data by [`DiskFile::sync_data`], names by [`Disk::sync_dir`].
+//! A server implements it with `std::fs`; tests and the simulator implement it in memory. Nothing
+//! is durable until a sync has succeeded: [`DiskFile::sync_data`] for file contents,
+//! [`Disk::sync_dir`] for directory entries.
 
 use std::io;
 use std::path::Path;
@@ -16,7 +16,7 @@ pub struct Entry {
     pub len: u64,
 }
 
-/// A file system. Cloning it gives another handle of the same one.
+/// A file system. A clone is another handle to the same file system.
 pub trait Disk: Clone {
     /// An open file.
     type File: DiskFile;
@@ -27,22 +27,23 @@ pub trait Disk: Clone {
     /// `NotFound` if there is no such directory.
     fn list(&self, dir: &Path) -> io::Result<Vec<Entry>>;
 
-    /// Whether there is a file or directory of that name.
+    /// Whether a file or directory exists at this path.
     ///
     /// # Errors
-    /// If the disk cannot tell.
+    /// If that cannot be determined.
     fn exists(&self, path: &Path) -> io::Result<bool>;
 
-    /// Makes a directory and those above it; fine if it is there.
+    /// Creates a directory and its ancestors. Succeeds if the directory already exists.
     ///
     /// # Errors
-    /// If it cannot be made.
+    /// If it cannot be created.
     fn create_dir_all(&self, dir: &Path) -> io::Result<()>;
 
-    /// Opens for reading and writing; makes the file if it is missing, empties it if not.
+    /// Opens a file for reading and writing. Creates it if it is missing, and truncates it
+    /// otherwise.
     ///
     /// # Errors
-    /// If it cannot be made.
+    /// If it cannot be created.
     fn create(&self, path: &Path) -> io::Result<Self::File>;
 
     /// Opens for reading.
@@ -51,13 +52,13 @@ pub trait Disk: Clone {
     /// `NotFound` if it is missing.
     fn open(&self, path: &Path) -> io::Result<Self::File>;
 
-    /// Opens for reading and writing, as it is.
+    /// Opens an existing file for reading and writing, without truncating it.
     ///
     /// # Errors
     /// `NotFound` if it is missing.
     fn open_rw(&self, path: &Path) -> io::Result<Self::File>;
 
-    /// Renames a file, in place of what has the new name; atomic.
+    /// Renames a file atomically, replacing any file that has the new name.
     ///
     /// # Errors
     /// `NotFound` if it is missing.
@@ -69,13 +70,13 @@ pub trait Disk: Clone {
     /// `NotFound` if it is missing.
     fn remove(&self, path: &Path) -> io::Result<()>;
 
-    /// Makes the names in `dir` durable: what was created, renamed and removed.
+    /// Makes the creations, renames and removals in `dir` durable.
     ///
     /// # Errors
-    /// If that is not certain.
+    /// If durability cannot be guaranteed.
     fn sync_dir(&self, dir: &Path) -> io::Result<()>;
 
-    /// Bytes that are free for the files of `dir`; `u64::MAX` if the disk cannot tell.
+    /// The free space available to `dir`, in bytes; `u64::MAX` if it is unknown.
     fn free_space(&self, dir: &Path) -> u64 {
         let _ = dir;
         u64::MAX
@@ -84,31 +85,33 @@ pub trait Disk: Clone {
 
 /// An open file. It may move to another thread.
 pub trait DiskFile: Send {
-    /// Reads at `offset` into `buffer`; fewer bytes than asked for only at the end of the file.
+    /// Reads at `offset` into `buffer`. A short read happens only at the end of the file.
     ///
     /// # Errors
-    /// If the disk cannot read.
+    /// If the read fails.
     fn read_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<usize>;
 
-    /// Writes all of `bytes` at `offset`, extending the file where needed.
+    /// Writes all of `bytes` at `offset`, extending the file if needed.
     ///
     /// # Errors
-    /// If not all was taken; how much was is then unknown.
+    /// If not all bytes were written; how many were written is then unknown.
     fn write_at(&mut self, offset: u64, bytes: &[u8]) -> io::Result<()>;
 
-    /// Extends the file to `len` bytes of zeros and reserves their space (`fallocate`), so that
-    /// later writes inside find both. A file that is as long already is left alone. Only for the
-    /// writer of the file: the length may be set, which would cut what another has added meanwhile.
+    /// Extends the file with zeros to `len` bytes and reserves the space (`fallocate`), so that
+    /// later writes in that range need neither a new length nor new blocks. Does nothing if the
+    /// file is already that long. Only the file's writer may call this: it may set the length,
+    /// which would cut off data that another handle has appended meanwhile.
     ///
     /// # Errors
-    /// If there is no space; the file is then as it was.
+    /// If there is no space; the file is then unchanged.
     fn allocate(&mut self, len: u64) -> io::Result<()>;
 
-    /// The same of the bytes from `from` to `to`, beside the file's writer, who may have gone past
-    /// them: bytes that are there are left alone, and the file never becomes shorter.
+    /// Like `allocate` for the bytes from `from` to `to`, but safe to run concurrently with the
+    /// file's writer, which may already have written past them. Existing bytes are preserved, and
+    /// the file never shrinks.
     ///
     /// # Errors
-    /// If there is no space; `Unsupported` if the disk cannot do that in one step.
+    /// If there is no space; `Unsupported` if the disk cannot do this in one step.
     fn grow(&mut self, from: u64, to: u64) -> io::Result<()> {
         let _ = (from, to);
         Err(io::ErrorKind::Unsupported.into())
@@ -117,27 +120,28 @@ pub trait DiskFile: Send {
     /// Makes the data and the length durable (`fdatasync`).
     ///
     /// # Errors
-    /// If that is not certain. It must not be tried again: the kernel may have dropped the pages.
+    /// If durability cannot be guaranteed. Do not retry: the kernel may have dropped the dirty
+    /// pages.
     fn sync_data(&mut self) -> io::Result<()>;
 
-    /// Another handle on the same file: its syncs reach what was written through this one.
+    /// Duplicates the handle. A sync on the duplicate also covers writes made through this handle.
     ///
     /// # Errors
-    /// If the system has no more handles.
+    /// If no more file descriptors are available.
     fn another(&self) -> io::Result<Self>
     where
         Self: Sized;
 
-    /// Cuts the file, or extends it by zeros.
+    /// Truncates the file, or extends it with zeros.
     ///
     /// # Errors
-    /// If the disk cannot.
+    /// If the operation fails.
     fn set_len(&mut self, len: u64) -> io::Result<()>;
 
     /// The length in bytes.
     ///
     /// # Errors
-    /// If the disk cannot tell.
+    /// If the length cannot be determined.
     fn len(&self) -> io::Result<u64>;
 
     /// Whether the length is zero.

@@ -1,7 +1,8 @@
-//! The files of a member whose tree differs from the others'.
+//! Handles the files of a member whose tree has diverged from the rest of the ensemble.
 //!
-//! The member leaves a mark when it finds the difference. The next start moves the files aside, where
-//! they stay until an operator removes them, and the member joins as one that has lost its disk.
+//! The member writes a marker file when it detects the divergence. The next start moves the data
+//! files aside, where they stay until an operator removes them, and the member rejoins as if it had
+//! lost its disk.
 
 use crate::epoch::write_text;
 use crate::error::At;
@@ -11,10 +12,10 @@ use crate::{Disk, Error};
 use base::Zxid;
 use std::path::{Path, PathBuf};
 
-/// The name of the mark, in [`Dirs::data`].
+/// The name of the marker file in [`Dirs::data`].
 pub const DIVERGED: &str = "quorate.diverged";
 
-/// The contents of the mark, for operators.
+/// The contents of the marker file, for operators.
 #[must_use]
 pub fn diverged_text(at: Zxid) -> String {
     format!(
@@ -24,8 +25,8 @@ pub fn diverged_text(at: Zxid) -> String {
     )
 }
 
-/// Moves the snapshots and logs aside if the mark is there, and then removes the mark. Returns the
-/// new names of the directories. After a crash it does the rest.
+/// If the marker file exists, moves the snapshots and logs aside and then removes the marker.
+/// Returns the new names of the directories. Calling it again after a crash completes the move.
 ///
 /// # Errors
 /// [`Error::Io`].
@@ -34,7 +35,7 @@ pub fn set_diverged_aside<D: Disk>(disk: &D, dirs: &Dirs) -> Result<Vec<PathBuf>
     if !disk.exists(&mark).at(&mark)? {
         return Ok(Vec::new());
     }
-    // Without this the member would pass as a new one, which may vote.
+    // Otherwise the member would look like a new member, which is allowed to vote.
     mark_database(disk, dirs)?;
     let mut moved = Vec::new();
     for (parent, dir) in [(&dirs.data, dirs.snapshots()), (&dirs.log, dirs.logs())] {

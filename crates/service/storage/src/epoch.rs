@@ -1,45 +1,44 @@
-//! Epoch files and `myid`: one number in a file, replaced as a whole or not at all.
+//! Epoch files and `myid`: files that hold one number and are replaced atomically.
 
 use crate::error::At;
 use crate::{Disk, DiskFile, Error};
 use base::Zxid;
 use std::path::{Path, PathBuf};
 
-/// The two epochs that a member of a ZAB ensemble keeps on its disk. `current` is never the larger
-/// one.
+/// The two epochs that a member of a ZAB ensemble persists. `current` never exceeds `accepted`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Epochs {
-    /// The largest epoch that it has promised to take part in.
+    /// The highest epoch that the member has promised to take part in.
     pub accepted: i64,
-    /// The last epoch whose initial history it has taken over from a leader.
+    /// The last epoch whose initial history the member has adopted from a leader.
     pub current: i64,
 }
 
-/// Reads the epoch files of `dir` (`version-2` of the data directory) for a member whose last
-/// transaction is `last`; missing ones are written, as of that transaction.
+/// Reads the epoch files in `dir` (`version-2` of the data directory) for a member whose last
+/// transaction is `last`. Missing files are created with the epoch of that transaction.
 ///
-/// A transaction of a later epoch than `currentEpoch` is what a crash leaves between the sync of
-/// what a leader sent and the file. The log has no gap, so all that came before that epoch is
-/// there: the member has synchronized with its leader, and the file is written now. ZooKeeper
-/// refuses unless it finds the file half written.
+/// A crash after syncing a leader's transactions but before writing `currentEpoch` leaves a
+/// transaction whose epoch is later than the file's. Because the log has no gaps, it also holds
+/// everything before that epoch, so the member did synchronize with its leader, and the file is
+/// updated now. ZooKeeper refuses to start in this case unless it finds the file half written.
 ///
 /// # Errors
-/// [`Error::BadFile`] if they contradict the log or each other; [`Error::Io`].
+/// [`Error::BadFile`] if the files contradict the log or each other; [`Error::Io`].
 pub fn load_epochs<D: Disk>(disk: &D, dir: &Path, last: Zxid) -> Result<Epochs, Error> {
-    // Of an empty disk nothing is known: the zxid -1 has no epoch.
+    // An empty disk has zxid -1, which has no epoch.
     let of_last = i64::from(last.max(Zxid::ZERO).epoch());
     let accepted_path = dir.join(ACCEPTED_EPOCH);
     let accepted = read_or_write(disk, &accepted_path, of_last)?;
     let current_path = dir.join(CURRENT_EPOCH);
     let mut current = read_or_write(disk, &current_path, of_last)?;
     if of_last > current {
-        // No leader sends anything before it has the promise.
+        // A leader sends no transactions before the member has accepted its epoch.
         if of_last > accepted {
             let what = "less than the last transaction's epoch: the file or the log is not this \
                         member's; move version-2 aside and let the member synchronize";
             return Err(Error::BadFile { path: accepted_path, what });
         }
-        // ZooKeeper, which goes by this one, may have got further than the log says.
+        // ZooKeeper uses this temporary file, whose epoch may be ahead of the log.
         let pending = read_number(disk, &temporary(&current_path)).ok().flatten();
         current = pending.unwrap_or(of_last).clamp(of_last, accepted);
         write_number(disk, &current_path, current)?;
@@ -54,8 +53,8 @@ pub fn load_epochs<D: Disk>(disk: &D, dir: &Path, last: Zxid) -> Result<Epochs, 
     Ok(Epochs { accepted, current })
 }
 
-/// The highest epoch that the files of `dir` speak of, as far as they can be read: more than zero
-/// says that there was a database.
+/// The highest epoch in the readable epoch files of `dir`. A value above zero shows that a database
+/// existed.
 ///
 /// # Errors
 /// [`Error::Io`].
@@ -71,10 +70,10 @@ pub fn highest_epoch<D: Disk>(disk: &D, dir: &Path) -> Result<i64, Error> {
     Ok(highest)
 }
 
-/// Reads `myid` of the data directory.
+/// Reads `myid` in the data directory.
 ///
 /// # Errors
-/// [`Error::BadFile`] if it is missing or no number; [`Error::Io`].
+/// [`Error::BadFile`] if it is missing or not a number; [`Error::Io`].
 pub fn read_myid<D: Disk>(disk: &D, data: &Path) -> Result<u64, Error> {
     let path = data.join("myid");
     let text = read_text(disk, &path)?;
@@ -103,23 +102,24 @@ pub fn read_number<D: Disk>(disk: &D, path: &Path) -> Result<Option<i64>, Error>
     }
 }
 
-/// Replaces the file by one that holds `number`, atomically and durably.
+/// Replaces the file's contents with `number`, atomically and durably.
 ///
 /// # Errors
-/// [`Error::Io`]; the file is then what it was or what it was to be.
+/// [`Error::Io`]; the file then has either its old or its new contents.
 pub fn write_number<D: Disk>(disk: &D, path: &Path, number: i64) -> Result<(), Error> {
     write_text(disk, path, Some(&number.to_string()))
 }
 
-/// Replaces the file by one that holds `text`, or removes it, atomically and durably.
+/// Replaces the file's contents with `text`, or removes the file if `text` is `None`, atomically
+/// and durably.
 ///
 /// # Errors
-/// [`Error::Io`]; the file is then what it was or what it was to be.
+/// [`Error::Io`]; the file is then in either its old or its new state.
 pub fn write_text<D: Disk>(disk: &D, path: &Path, text: Option<&str>) -> Result<(), Error> {
     write_bytes(disk, path, text.map(str::as_bytes))
 }
 
-/// As [`write_text`], for what may be no text.
+/// As [`write_text`], for arbitrary bytes.
 ///
 /// # Errors
 /// As [`write_text`].
@@ -132,7 +132,7 @@ pub fn write_bytes<D: Disk>(disk: &D, path: &Path, bytes: Option<&[u8]>) -> Resu
         },
     }
     let dir = path.parent().unwrap_or(Path::new("/"));
-    // A bare name is one in the working directory.
+    // A bare file name is relative to the working directory.
     let dir = if dir.as_os_str().is_empty() { Path::new(".") } else { dir };
     disk.sync_dir(dir).at(dir)
 }
@@ -142,7 +142,7 @@ fn replace<D: Disk>(disk: &D, path: &Path, bytes: &[u8]) -> Result<(), Error> {
     let written =
         write_synced(disk, &temporary, bytes).and_then(|()| disk.rename(&temporary, path).at(path));
     if written.is_err() {
-        // The error that is reported is the first one; a leftover is overwritten next time.
+        // Report the original error. A leftover file is overwritten next time.
         let _ = disk.remove(&temporary);
     }
     written
@@ -186,9 +186,9 @@ fn temporary(path: &Path) -> PathBuf {
     path.with_file_name(name)
 }
 
-/// The longest number file that makes sense, in bytes.
+/// The maximum number of bytes read from a number file.
 const TEXT_SIZE_MAX: usize = 256;
-/// The file of the epoch whose initial history a member has.
+/// The name of the file with the last epoch whose initial history the member has adopted.
 pub const CURRENT_EPOCH: &str = "currentEpoch";
 const ACCEPTED_EPOCH: &str = "acceptedEpoch";
 
@@ -223,7 +223,7 @@ mod tests {
         let epochs = load_epochs(&disk, Path::new(DIR), last).unwrap();
         assert_eq!(epochs, Epochs { accepted: 3, current: 2 });
         assert_eq!(read_number(&disk, &in_dir("currentEpoch")).unwrap(), Some(2));
-        // What ZooKeeper has left half written counts as far as it was promised.
+        // ZooKeeper's leftover temporary file is honoured up to the accepted epoch.
         for (pending, current) in [(&b"3"[..], 3), (b"9", 3), (b"1", 2), (b"x", 2)] {
             write_number(&disk, &in_dir("currentEpoch"), 1).unwrap();
             disk.install(&in_dir("currentEpoch.tmp"), pending);

@@ -1,14 +1,15 @@
-//! What can go wrong, by what the operator can do about it.
+//! Storage errors, classified by what the operator can do about them.
 
 use crate::journal::Refusal;
 use base::Zxid;
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// Why the storage does not go on. Each message says what an operator can do.
+/// A storage error. Each message says what an operator can do.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The disk failed. Nothing is retried: what it holds is known only after a new start.
+    /// A disk operation failed. It is not retried: the disk's contents are known only after a
+    /// restart.
     #[error("{}: {source}", path.display())]
     Io {
         /// The file or directory.
@@ -16,18 +17,18 @@ pub enum Error {
         /// The error of the operating system.
         source: io::Error,
     },
-    /// No further file can be opened, and nothing was done: it may be tried again.
+    /// The open file limit was reached. Nothing was changed, so the operation can be retried.
     #[error("{}: {source}: close connections, or raise the limit of open files", path.display())]
     NoFiles {
         /// The file or directory.
         path: PathBuf,
-        /// The error of the operating system: the limit is that of this process, or of all.
+        /// The operating system's error, for either the per-process or the system-wide limit.
         source: io::Error,
     },
-    /// An earlier write or sync of this log failed, so that nothing after it may be claimed.
+    /// An earlier write or sync of this log failed, so no later record can be reported as durable.
     #[error("the log failed before; restart the server to recover from the disk")]
     Poisoned,
-    /// A file holds damage that no crash of a writer can explain.
+    /// A file has corruption that a writer's crash cannot explain.
     #[error(
         "{}: {damage} at byte {offset} (after zxid {after}); recovery refuses to skip what may have \
          been acknowledged: restore the file from a backup, or on a member of a healthy ensemble \
@@ -37,14 +38,14 @@ pub enum Error {
     Corrupt {
         /// The file.
         path: PathBuf,
-        /// Where the damage begins: a position of the uncompressed bytes.
+        /// The offset in the uncompressed data at which the corruption begins.
         offset: u64,
-        /// The kind of the damage.
+        /// The kind of corruption.
         damage: Damage,
-        /// The last good record before it; zero if there is none.
+        /// The last valid record before the corruption; zero if there is none.
         after: Zxid,
     },
-    /// A whole record that is longer than the configured limit.
+    /// An intact record exceeds the configured size limit.
     #[error(
         "{}: the record at byte {offset} has {len} bytes, more than the limit of {limit}: \
          raise jute.maxbuffer", path.display()
@@ -67,50 +68,50 @@ pub enum Error {
     Gap {
         /// The file that holds the later record.
         path: PathBuf,
-        /// The last one before the gap.
+        /// The last transaction before the gap.
         after: Zxid,
-        /// The first one after it.
+        /// The first transaction after the gap.
         next: Zxid,
     },
-    /// The directory is missing and may not be made.
+    /// The directory is missing and automatic creation is disabled.
     #[error(
         "{}: missing, and zookeeper.datadir.autocreate is false: create it or correct dataDir",
         .0.display()
     )]
     MissingDir(PathBuf),
-    /// Snapshots in the log directory.
+    /// The log directory contains snapshots.
     #[error(
         "{}: log directory has snapshot files: check that dataLogDir and dataDir are right",
         .0.display()
     )]
     SnapshotsAmongLogs(PathBuf),
-    /// Logs in the snapshot directory.
+    /// The snapshot directory contains logs.
     #[error(
         "{}: snapshot directory has log files: check that dataLogDir and dataDir are right",
         .0.display()
     )]
     LogsAmongSnapshots(PathBuf),
-    /// Snapshots of a member whose directory of logs is gone.
+    /// A member has snapshots, but its log directory is missing.
     #[error(
         "{}: missing, although there are snapshots: what was acknowledged after the last of them \
          is lost, and this member must not vote: correct dataLogDir, or move version-2 of dataDir \
          aside and let the member synchronize", .0.display()
     )]
     LostLogs(PathBuf),
-    /// Logs but no snapshot: the snapshot was lost.
+    /// There are logs but no snapshot, so the snapshot was lost.
     #[error(
         "{}: no snapshot found, but there are log entries: restore a snapshot, or set \
          zookeeper.snapshot.trust.empty=true once if this server never took one", .0.display()
     )]
     NoSnapshot(PathBuf),
-    /// Snapshots, none of which can be read.
+    /// Snapshots exist, but none of them is valid.
     #[error("{}: none of {tried} snapshots is valid; the newest: {newest}", dir.display())]
     NoValidSnapshot {
         /// The directory of the snapshots.
         dir: PathBuf,
         /// How many snapshots there are.
         tried: usize,
-        /// The error of the newest one.
+        /// The error for the newest snapshot.
         newest: Box<Error>,
     },
     /// The log holds no such transaction.
@@ -118,24 +119,24 @@ pub enum Error {
     NotInLog {
         /// The log directory.
         dir: PathBuf,
-        /// The zxid that was searched.
+        /// The requested zxid.
         zxid: Zxid,
     },
-    /// A snapshot that was taken while transactions were applied that are not wanted.
+    /// The snapshot includes the effects of transactions after the requested zxid.
     #[error("{}: holds some of what comes after {at}", path.display())]
     TooLate {
         /// The file.
         path: PathBuf,
-        /// The zxid up to which the state is wanted.
+        /// The zxid up to which the state was requested.
         at: Zxid,
     },
-    /// A snapshot was being written of a tree that another one has replaced.
+    /// The tree was replaced while a snapshot of it was being written.
     #[error("{}: given up, for its tree has been replaced", path.display())]
     Superseded {
         /// The file that was not finished.
         path: PathBuf,
     },
-    /// A small file (an epoch, `myid`) does not hold what it must.
+    /// A small file (an epoch file or `myid`) has invalid contents.
     #[error("{}: {what}", path.display())]
     BadFile {
         /// The file.
@@ -149,42 +150,44 @@ pub enum Error {
 }
 
 impl Error {
-    /// Whether nothing was done, and the same step may succeed later.
+    /// Whether the error is transient: nothing was changed, and a retry may succeed.
     #[must_use]
     pub fn may_pass(&self) -> bool {
         matches!(self, Error::NoFiles { .. })
     }
 }
 
-/// No more files for the system, or for this process. The library has no names for these numbers.
+/// The system-wide and per-process open file limits. The standard library has no names for these
+/// error numbers.
 const ENFILE: i32 = 23;
 const EMFILE: i32 = 24;
 
 /// What is wrong with a file's bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Damage {
-    /// Not the magic number of this kind of file.
+    /// The magic number is wrong for this kind of file.
     #[error("bad magic number")]
     Magic,
     /// The file ends before its header does.
     #[error("the header is cut short")]
     Header,
-    /// A record whose checksum does not match, or a seal of a snapshot.
+    /// The checksum of a record or of a snapshot does not match.
     #[error("checksum mismatch")]
     Checksum,
-    /// A length that cannot be one.
+    /// A length field is invalid.
     #[error("impossible length")]
     Length,
     /// A record that does not end in 'B'.
     #[error("missing end of record")]
     Trailer,
-    /// Zeros or the end of the file where more must follow.
+    /// Zeros or the end of the file where more data must follow.
     #[error("data is missing")]
     Missing,
-    /// Bytes with a good checksum that are no record, or fields that cannot be.
+    /// The checksum is correct but the bytes are not a valid record, or a field has an impossible
+    /// value.
     #[error("malformed record")]
     Malformed,
-    /// A record that is good by itself, but does not follow the one before it.
+    /// A record is valid in itself, but is not the successor of the previous record.
     #[error("a record that belongs elsewhere")]
     Chain,
     /// A compressed stream that cannot be decompressed.
@@ -192,11 +195,12 @@ pub enum Damage {
     Compression,
 }
 
-/// Names the path in what the disk says.
+/// Attaches a path to an I/O error.
 pub(crate) trait At<T> {
     fn at(self, path: &Path) -> Result<T, Error>;
 
-    /// The same of what only opens the path: without a file to be had nothing was done.
+    /// Like `at`, for operations that only open the path. Reaching the open file limit is then a
+    /// transient error, because nothing was changed.
     fn at_opening(self, path: &Path) -> Result<T, Error>;
 }
 

@@ -1,12 +1,17 @@
-//! ZooKeeper's transaction logs, snapshots and epoch files, over a [`Disk`] that may fail.
+//! ZooKeeper's transaction logs, snapshots and epoch files, on a [`Disk`] that may fail.
 //!
-//! Everything in `version-2/` is read and written as ZooKeeper does it, both ways: a Java
-//! server starts on what this crate wrote, and this crate on what Java wrote, also after a crash of
-//! either. The crate does no I/O of its own: a [`Disk`] comes in as an argument, real or simulated.
+//! All files in `version-2/` are compatible with ZooKeeper in both directions: a Java server starts
+//! on files written by this crate and vice versa, even after a crash of either. All I/O goes
+//! through a [`Disk`], real or simulated, which the caller passes in.
 //!
-//! What it guarantees: a record is read back once [`TxnLog::sync`] has covered it, in order; damage
-//! to such records is refused with the file, the offset and what to do, never skipped; the tail of
-//! a write that a crash tore is cut and reported. A failed write or sync is never retried.
+//! # Invariants
+//!
+//! - A record is reported as durable only after a sync that covers it ([`TxnLog::sync`]) has
+//!   succeeded. Durable records are recovered in order.
+//! - A failed write or sync is never retried.
+//! - Corruption of durable records is never skipped. It is an error that states the file, the
+//!   offset and what to do. Only the tail of a write torn by a crash is truncated, and that is
+//!   reported.
 
 mod directories;
 mod disk;

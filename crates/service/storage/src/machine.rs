@@ -1,9 +1,10 @@
-//! The disk of this machine: [`Disk`](crate::Disk) over the file system, and the lock by which one
-//! process has a data directory for itself.
+//! The local disk: [`Disk`](crate::Disk) on the real file system, and the lock that gives one
+//! process exclusive use of a data directory.
 //!
-//! All else in this crate runs over any disk, the simulated one too; only here are files opened.
+//! This is the only module that opens real files. The rest of the crate works on any disk,
+//! including the simulated one.
 
-#![allow(clippy::disallowed_types, clippy::disallowed_methods)] // for that reason
+#![allow(clippy::disallowed_types, clippy::disallowed_methods)] // real file I/O
 
 mod disk;
 mod lock;

@@ -1,12 +1,12 @@
-//! Has there been a database here? What tells a member that lost its disk from a new one.
+//! Marker files that distinguish a member that lost its disk from a new member.
 //!
-//! A member that has forgotten what it acknowledged must not vote: with it, others who have not
-//! heard of it either could be a quorum. ZooKeeper trusts an empty directory unless
-//! `zookeeper.db.autocreate` is false. Here two more things speak against a new member that has no
-//! snapshot: an epoch file, and a mark outside of `version-2`, which is left behind when that
-//! directory is lost or moved aside. A member that comes back so is marked as lost until it stands
-//! in an epoch again: the state that it fetches is older than what the leader sends behind it. The
-//! marker `initialize` overrules all of it.
+//! A member that has lost acknowledged writes must not vote: it could form a quorum with members
+//! that never received those writes. ZooKeeper trusts an empty directory unless
+//! `zookeeper.db.autocreate` is false. Here, two more signs show that a member without a snapshot
+//! is not new: an epoch file, and a marker file outside `version-2`, which remains when that
+//! directory is lost or moved aside. Such a member stays marked as lost until it has fully joined
+//! an epoch again, because the snapshot that it fetches is older than the transactions that the
+//! leader sends after it. The `initialize` marker overrides all of this.
 
 use crate::epoch::{highest_epoch, write_text};
 use crate::error::At;
@@ -14,12 +14,12 @@ use crate::names::{Dirs, list_snapshots};
 use crate::{Disk, Error};
 use std::path::PathBuf;
 
-/// Whether there is no snapshot although there has been a database, or there was none and the
-/// member has not synchronized since. To be asked before a recovery makes the directories.
+/// Whether the database is lost: a database existed but there is no snapshot, or that was the case
+/// earlier and the member has not synchronized since. Call this before recovery creates the
+/// directories.
 ///
 /// # Errors
-/// [`Error::LostLogs`] if there are snapshots, but the directory of the logs is gone;
-/// [`Error::Io`].
+/// [`Error::LostLogs`] if there are snapshots but the log directory is missing; [`Error::Io`].
 pub fn is_database_lost<D: Disk>(disk: &D, dirs: &Dirs) -> Result<bool, Error> {
     let marker = dirs.log.join(INITIALIZE);
     if disk.exists(&marker).at(&marker)? {
@@ -41,7 +41,7 @@ pub fn is_database_lost<D: Disk>(disk: &D, dirs: &Dirs) -> Result<bool, Error> {
     Ok(false)
 }
 
-/// Whether there has certainly been a database.
+/// Whether the marker file shows that a database has existed.
 ///
 /// # Errors
 /// [`Error::Io`].
@@ -50,7 +50,7 @@ pub fn has_mark<D: Disk>(disk: &D, dirs: &Dirs) -> Result<bool, Error> {
     disk.exists(&mark).at(&mark)
 }
 
-/// Notes that there is a database.
+/// Writes the marker file that records that a database exists.
 ///
 /// # Errors
 /// [`Error::Io`].
@@ -62,7 +62,8 @@ pub fn mark_database<D: Disk>(disk: &D, dirs: &Dirs) -> Result<(), Error> {
     write_text(disk, &mark, Some(MARK_TEXT))
 }
 
-/// Notes that the database is lost, or that it is not: it began anew, or has synchronized.
+/// Marks the database as lost, or clears that marker after the member has started a new database or
+/// synchronized.
 ///
 /// # Errors
 /// [`Error::Io`].
@@ -82,8 +83,8 @@ fn mark(dirs: &Dirs) -> PathBuf {
     dirs.data.join(MARK)
 }
 
-/// The file in `dataLogDir` by which an operator says that an empty server is meant. A recovery
-/// removes it.
+/// The file in `dataLogDir` with which an operator confirms that the server should start empty.
+/// Recovery removes it.
 pub const INITIALIZE: &str = "initialize";
 const MARK: &str = "quorate.database";
 const LOST: &str = "quorate.lost";

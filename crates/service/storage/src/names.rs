@@ -1,7 +1,7 @@
-//! The names of files and directories: what is a log, what is a snapshot, and of which zxid.
+//! File and directory names: which files are logs and snapshots, and their zxids.
 //!
-//! A name is a prefix, a dot and the zxid in hexadecimal; snapshots may have the extension of their
-//! compression. Whatever else lies in the directory is ignored.
+//! A name consists of a prefix, a dot and the zxid in hexadecimal. A snapshot's name may also have
+//! an extension for its compression. All other files in the directory are ignored.
 
 use crate::error::At;
 use crate::{Disk, Error};
@@ -40,7 +40,7 @@ impl Dirs {
 /// How a snapshot is compressed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Compression {
-    /// Not at all.
+    /// No compression.
     #[default]
     None,
     /// One gzip stream.
@@ -60,7 +60,7 @@ impl Compression {
         }
     }
 
-    /// By the value of `zookeeper.snapshot.compression.method`.
+    /// Parses a value of `zookeeper.snapshot.compression.method`.
     #[must_use]
     pub fn from_method(method: &str) -> Option<Compression> {
         match method {
@@ -77,7 +77,7 @@ impl Compression {
 pub struct LogFile {
     /// The path of the file.
     pub path: PathBuf,
-    /// The zxid of its first record, by its name.
+    /// The zxid of its first record, according to the file name.
     pub first: Zxid,
     /// Its length in bytes when it was listed, padding included.
     pub len: u64,
@@ -88,9 +88,9 @@ pub struct LogFile {
 pub struct SnapshotFile {
     /// The path of the file.
     pub path: PathBuf,
-    /// The last transaction that was applied when the snapshot was begun, by its name.
+    /// The last transaction applied when the snapshot was started, according to the file name.
     pub zxid: Zxid,
-    /// How it is compressed, by its name.
+    /// The compression, according to the file name.
     pub compression: Compression,
     /// Its length in bytes when it was listed.
     pub len: u64,
@@ -140,19 +140,20 @@ pub(crate) fn snapshot_name(zxid: Zxid, compression: Compression) -> String {
     format!("snapshot.{:x}{}", zxid.0, compression.extension())
 }
 
-/// The name under which a snapshot is written. It is no snapshot's name to any reader.
+/// The temporary name under which a snapshot is written. No reader treats it as a snapshot.
 pub(crate) fn unfinished_name(zxid: Zxid, compression: Compression) -> String {
     format!("{UNFINISHED_PREFIX}{}.tmp", snapshot_name(zxid, compression))
 }
 
-/// The name of a log that waits for its first record. It is no log's name to any reader.
+/// The temporary name of the spare log file. No reader treats it as a log.
 pub(crate) const SPARE_LOG_NAME: &str = "new-log.tmp";
 
-/// The name of a log that is begun without one that waited. The other may be written meanwhile.
+/// The temporary name of a log created inline. It differs from the spare's, because a spare may be
+/// in preparation at the same time.
 pub(crate) const BEGUN_LOG_NAME: &str = "new-log-begun.tmp";
 
-/// Whether it is the name of a file that was never finished, or was reserved and never used: a
-/// start removes it.
+/// Whether this is the name of a temporary file that was never finished or never used. Recovery
+/// removes such files.
 #[must_use]
 pub fn is_unfinished(name: &str) -> bool {
     name.starts_with(UNFINISHED_PREFIX) && name.ends_with(".tmp")
@@ -175,7 +176,7 @@ fn parse_snapshot(name: &str) -> Option<(Zxid, Compression)> {
 
 fn parse_zxid(hex: &str) -> Option<Zxid> {
     if !hex.bytes().all(|b| b.is_ascii_hexdigit()) {
-        return None; // the parser would take a sign
+        return None; // the parser would accept a sign
     }
     i64::from_str_radix(hex, 16).ok().map(Zxid)
 }

@@ -1,4 +1,5 @@
-//! Removing what no recovery needs: old snapshots, and the logs from before the oldest one kept.
+//! Removes files that recovery no longer needs: old snapshots, and the logs before the oldest
+//! retained snapshot.
 
 use crate::error::At;
 use crate::names::{Dirs, list_logs, list_snapshots};
@@ -6,15 +7,16 @@ use crate::snapshot::newest_valid;
 use crate::{Disk, Error};
 use std::path::PathBuf;
 
-/// Fewer snapshots than this are never kept (`autopurge.snapRetainCount`).
+/// The minimum number of snapshots to retain (`autopurge.snapRetainCount`).
 pub const RETAIN_MIN: usize = 3;
 
-/// Keeps the `retain` newest snapshots that pass the quick check (at least [`RETAIN_MIN`]) and the
-/// logs that are needed to replay from the oldest of them; removes older ones and says which.
-/// Without any such snapshot nothing is removed. A log that is being written is never among them.
+/// Keeps the `retain` newest snapshots that pass the quick check (at least [`RETAIN_MIN`]), and the
+/// logs needed to replay from the oldest of them. Removes older files and returns their paths. If
+/// no snapshot passes the check, nothing is removed. The log that is being written is never
+/// removed.
 ///
 /// # Errors
-/// [`Error::Io`]; what was removed before stays removed, which is safe.
+/// [`Error::Io`]. Files removed before the error stay removed, which is safe.
 pub fn purge<D: Disk>(disk: &D, dirs: &Dirs, retain: usize) -> Result<Vec<PathBuf>, Error> {
     let (snapshots, logs) = (dirs.snapshots(), dirs.logs());
     let kept = newest_valid(disk, &snapshots, retain.max(RETAIN_MIN))?;
@@ -26,7 +28,7 @@ pub fn purge<D: Disk>(disk: &D, dirs: &Dirs, retain: usize) -> Result<Vec<PathBu
         .map(|snapshot| snapshot.path)
         .collect();
     let logs_found = list_logs(disk, &logs)?;
-    // The last log that begins at or before the oldest snapshot holds what follows it.
+    // The last log that begins at or before the oldest snapshot holds the transactions after it.
     let needed = logs_found.iter().rposition(|log| log.first <= oldest).unwrap_or(0);
     doomed.extend(logs_found.into_iter().take(needed).map(|log| log.path));
 

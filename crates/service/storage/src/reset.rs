@@ -1,15 +1,17 @@
-//! Taking back what is void: after a leader's TRUNC, and around a state that a leader sent.
+//! Discards obsolete history: after a leader's TRUNC, and when installing a snapshot sent by a
+//! leader.
 //!
-//! A member's history may end in what no leader knows of. [`TxnLog::truncate`] cuts it off.
-//! [`TxnLog::begin_install`] and [`TxnLog::installed`] stand before and behind the snapshot of a
-//! received state, which may be of another history altogether: what was on the disk must lead
-//! nowhere any more, or a start that finds the new snapshot bad would take the old ones up.
+//! A member's history may end in transactions that no leader has. [`TxnLog::truncate`] removes
+//! them. [`TxnLog::begin_install`] and [`TxnLog::installed`] are called before and after writing a
+//! received snapshot, which may belong to an entirely different history. The old files must then
+//! become unusable; otherwise a recovery that finds the new snapshot corrupt would fall back to
+//! them.
 //!
-//! Every step is durable before the next, and a crash between two leaves a beginning of the old
-//! history or the new state, never a mixture and never a hole that was not there: snapshots go
-//! when what is to stay has been read, and then records from their end backwards. An install leaves
-//! a note until it is complete; a start completes it. Nothing may begin to write a snapshot
-//! meanwhile; one that is half written loses its file.
+//! Each step is durable before the next begins. A crash between steps leaves either a prefix of the
+//! old history or the new state, never a mixture or a new gap. To ensure this, the data that stays
+//! is read first, then snapshots are removed, and then records, from the end backwards. An install
+//! keeps a marker file until it is complete, and recovery completes an interrupted install. No new
+//! snapshot may be started meanwhile, and the file of a half-written snapshot is removed.
 
 #[cfg(test)]
 mod tests;
@@ -30,19 +32,20 @@ use wire::{Acls, NodeRecord, TxnRecord};
 /// The result of a truncation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Truncated {
-    /// The disk leads to the zxid that was asked for and no further.
+    /// The data on disk now ends at exactly the requested zxid.
     Done,
-    /// No snapshot and log lead there: nothing was touched.
+    /// The requested zxid cannot be reached from any snapshot and the log. Nothing was changed.
     NotThere,
 }
 
 impl<D: Disk> TxnLog<D> {
-    /// Removes every record of after `to`, and every snapshot that may hold something of them;
-    /// the next record begins a new file. First all that leads to `to` is read: if `to` is not
-    /// there, nothing is touched.
+    /// Removes every record after `to`, and every snapshot that may include the effects of those
+    /// records. The next record starts a new file. The history up to `to` is read first, and
+    /// nothing is changed if it does not reach `to`.
     ///
     /// # Errors
-    /// [`Error::Io`], [`Error::Poisoned`], or what is wrong with the records on the way to `to`.
+    /// [`Error::Io`], [`Error::Poisoned`], or an error for invalid data at the point of truncation.
+    /// Corruption before `to` yields [`Truncated::NotThere`].
     pub fn truncate(
         &mut self,
         dirs: &Dirs,
@@ -58,11 +61,12 @@ impl<D: Disk> TxnLog<D> {
         Ok(truncated)
     }
 
-    /// To be called before the snapshot of a received state is written: removes every record of
-    /// after `at`, its zxid, so that none is taken for one of the new history.
+    /// Call this before writing a received snapshot whose zxid is `at`. Removes every record after
+    /// `at`, so that none is mistaken for part of the new history.
     ///
     /// # Errors
-    /// [`Error::Io`], [`Error::Poisoned`], or what is wrong with the last file that stays.
+    /// [`Error::Io`], [`Error::Poisoned`], or an error for invalid data in the last file that
+    /// stays.
     pub fn begin_install(&mut self, dirs: &Dirs, at: Zxid, read: ReadOptions) -> Result<(), Error> {
         self.roll()?;
         let disk = self.disk().clone();
@@ -75,8 +79,8 @@ impl<D: Disk> TxnLog<D> {
         Ok(())
     }
 
-    /// To be called when the snapshot of a received state is complete: removes all others and all
-    /// records, which are of another history.
+    /// Call this once a received snapshot is complete. Removes all other snapshots and all records,
+    /// which belong to a different history.
     ///
     /// # Errors
     /// [`Error::Io`], [`Error::Poisoned`].
@@ -95,7 +99,7 @@ pub fn has_unfinished_install<D: Disk>(disk: &D, dirs: &Dirs) -> Result<bool, Er
     disk.exists(&note).at(&note)
 }
 
-/// Completes an install that a crash has interrupted, if its snapshot is there; says whether.
+/// Completes an install that a crash interrupted, if its snapshot is valid. Returns whether it did.
 pub(crate) fn resume_install<D: Disk>(
     disk: &D,
     dirs: &Dirs,
@@ -142,17 +146,17 @@ fn truncate<D: Disk>(
     let base = match restored {
         Ok(restored) => restored.snapshot,
         Err(RestoreError::Storage(error @ Error::Io { .. })) => return Err(error),
-        // Damage before that is found again when it is read; it does not matter here.
+        // Corruption before `to` is reported the next time it is read, so it can be ignored here.
         Err(RestoreError::Storage(_)) => return Ok(Truncated::NotThere),
     };
     cut(disk, dirs, (base, to), read)?;
-    // Those are left if records are missing behind the base, or damaged.
+    // `cut` leaves the later snapshots if records after the base are missing or corrupt.
     remove_snapshots(disk, dirs, |zxid| Some(zxid) > base)?;
     Ok(Truncated::Done)
 }
 
-/// Removes the records of after `to`. First, if the log is whole from the snapshot `base` on,
-/// later snapshots: they are damaged, or hold something of what is to go.
+/// Removes the records after `to`. If the log is complete from the snapshot `base` on, first
+/// removes the later snapshots, which are corrupt or include effects of the removed records.
 fn cut<D: Disk>(
     disk: &D,
     dirs: &Dirs,
@@ -182,8 +186,9 @@ fn is_whole<D: Disk>(disk: &D, dir: &Path, base: Zxid, read: ReadOptions) -> Res
     }
 }
 
-/// Snapshots first: an older one would be a way into the old history as long as it has records.
-/// Later ones would be taken for newer than the one that stays.
+/// Removes all logs, and all snapshots except the one at `at`. Snapshots go first: an older one
+/// would lead into the old history while its records exist, and a later one would be preferred over
+/// the one that stays.
 fn forget_all_but<D: Disk>(disk: &D, dirs: &Dirs, at: Zxid) -> Result<(), Error> {
     remove_unfinished_snapshots(disk, &dirs.snapshots())?;
     remove_snapshots(disk, dirs, |zxid| zxid != at)?;
@@ -195,7 +200,7 @@ fn forget_all_but<D: Disk>(disk: &D, dirs: &Dirs, at: Zxid) -> Result<(), Error>
     Ok(())
 }
 
-/// Removes snapshots, newest first and each for good.
+/// Removes snapshots, newest first and each durably.
 fn remove_snapshots<D: Disk>(
     disk: &D,
     dirs: &Dirs,
@@ -211,7 +216,7 @@ fn remove_snapshots<D: Disk>(
     Ok(())
 }
 
-/// Takes the files of snapshots that are being written: their ends find nothing to rename.
+/// Removes the temporary files of snapshots in progress, so that their final rename fails.
 fn remove_unfinished_snapshots<D: Disk>(disk: &D, dir: &Path) -> Result<(), Error> {
     for entry in disk.list(dir).at(dir)? {
         if is_unfinished(&entry.name) && entry.name != SPARE_LOG_NAME {
@@ -221,7 +226,7 @@ fn remove_unfinished_snapshots<D: Disk>(disk: &D, dir: &Path) -> Result<(), Erro
     disk.sync_dir(dir).at(dir)
 }
 
-/// A purge may have been there first.
+/// Removes a file, which a purge may already have removed.
 fn remove<D: Disk>(disk: &D, path: &Path) -> Result<(), Error> {
     match disk.remove(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
@@ -229,10 +234,10 @@ fn remove<D: Disk>(disk: &D, path: &Path) -> Result<(), Error> {
     }
 }
 
-/// What a start finds of an install that was interrupted: the snapshot's zxid, as a number.
+/// The marker file of an install in progress. It contains the snapshot's zxid as a number.
 const INSTALL_NOTE: &str = "quorate.install";
 
-/// Takes anything.
+/// A restore target that accepts and discards everything.
 pub(crate) struct Nobody;
 
 impl Restore for Nobody {

@@ -1,19 +1,20 @@
-//! Space that is found before it is needed: how much of it, and what if there is too little.
+//! Preallocation of disk space: how much to reserve, and what happens if there is too little.
 //!
-//! A reservation saves time and nothing else: a record that finds none extends its file. So a disk
-//! without the space is no failed disk. And none is filled with what may never be written: each
-//! reservation takes at most a share of what is free, so that snapshots and epochs find theirs.
+//! Preallocation is only an optimization: without reserved space, a record simply extends its file.
+//! A lack of space for it is therefore not an error. To avoid filling the disk with space that may
+//! never be used, each reservation takes at most a fraction of the free space, which leaves room
+//! for snapshots and epoch files.
 
 use crate::error::At;
 use crate::{Disk, DiskFile, Error};
 use std::io;
 use std::path::Path;
 
-/// Extends a file of `from` bytes to `to`, or as far as there is space to spare; gives its length.
-/// Only the writer of the file may call this.
+/// Extends a file of `from` bytes to `to`, or as far as free space allows, and returns the new
+/// length. Only the file's writer may call this.
 ///
 /// # Errors
-/// [`Error::Io`], but none for want of space.
+/// [`Error::Io`], except for lack of space.
 pub(crate) fn reserve<D: Disk>(
     disk: &D,
     path: &Path,
@@ -37,10 +38,10 @@ pub(crate) fn affordable<D: Disk>(disk: &D, path: &Path, wanted: u64) -> u64 {
     if wanted <= share { wanted } else { share - share % PAGE_SIZE }
 }
 
-/// Cuts what was reserved behind the last record of a file that ends: the space is given back.
+/// Frees the reserved space after the last record of a file that is being closed.
 ///
 /// # Errors
-/// [`Error::Io`], but none for want of space, which some file systems need for it.
+/// [`Error::Io`], except for lack of space: some file systems need space to truncate a file.
 pub(crate) fn give_back<F: DiskFile>(file: &mut F, path: &Path, end: u64) -> Result<(), Error> {
     match file.set_len(end) {
         Err(error) if !is_full(&error) => Err(error).at(path),
@@ -48,13 +49,14 @@ pub(crate) fn give_back<F: DiskFile>(file: &mut F, path: &Path, end: u64) -> Res
     }
 }
 
-/// Whether there is no space: on the disk, for this user, or in a file.
+/// Whether the error means a full disk, an exceeded quota or a file size limit.
 fn is_full(error: &io::Error) -> bool {
     use io::ErrorKind::{FileTooLarge, QuotaExceeded, StorageFull};
     matches!(error.kind(), StorageFull | QuotaExceeded | FileTooLarge)
 }
 
-/// A reservation takes at most this part of what is free: the log's 64 MiB from 512 MiB on.
+/// A reservation takes at most the free space divided by this. The log's full 64 MiB thus needs 512
+/// MiB free.
 const SHARE: u64 = 8;
-/// Reservations that are smaller than was asked for are whole pages, in bytes.
+/// The page size in bytes. A reduced reservation is rounded down to whole pages.
 const PAGE_SIZE: u64 = 4096;

@@ -1,4 +1,4 @@
-//! What the tests of several modules need: payloads, options and small logs.
+//! Shared test fixtures: payloads, options and small logs.
 
 use crate::simulated::SimulatedDisk;
 use crate::{Error, LogOptions, LogReader, ReadOptions, TxnLog};
@@ -34,7 +34,7 @@ pub(crate) fn log(disk: &SimulatedDisk) -> TxnLog<SimulatedDisk> {
     TxnLog::new(disk.clone(), DIR, options())
 }
 
-/// One sync for each record.
+/// Writes the records with one sync each.
 pub(crate) fn write_one_by_one(disk: &SimulatedDisk, zxids: impl Iterator<Item = i64>) {
     let mut log = log(disk);
     for zxid in zxids {
@@ -47,7 +47,7 @@ pub(crate) fn reader(disk: &SimulatedDisk, start: i64) -> LogReader<SimulatedDis
     LogReader::open(disk.clone(), Path::new(DIR), Zxid(start), ReadOptions::default()).unwrap()
 }
 
-/// All zxids from `start` on.
+/// Reads the zxids of all remaining records.
 pub(crate) fn zxids(reader: &mut LogReader<SimulatedDisk>) -> Result<Vec<i64>, Error> {
     let mut found = Vec::new();
     while let Some(record) = reader.next_record()? {

@@ -5,7 +5,7 @@ use crate::model::{Auth, DigestAlgorithm, FurtherSchemes, Secret};
 use crate::settings::Settings;
 use std::collections::BTreeSet;
 
-/// Who clients are, and what they must prove.
+/// Builds the client authentication settings.
 pub(super) fn auth(settings: &mut Settings) -> Auth {
     let providers = providers(settings);
     let digest = settings.bool("DigestAuthenticationProvider.enabled")
@@ -36,7 +36,7 @@ pub(super) fn auth(settings: &mut Settings) -> Auth {
     }
 }
 
-/// The classes of ZooKeeper that offer a scheme, and that Quorate has too.
+/// The ZooKeeper authentication provider classes that Quorate also implements.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Provider {
     Digest,
@@ -46,8 +46,9 @@ enum Provider {
     Ensemble,
 }
 
-/// What `authProvider.*` names. The part behind the dot says nothing. As ZooKeeper does, a server
-/// starts without the schemes of classes that it does not have.
+/// Returns the providers named by `authProvider.*`. The part of the key after the dot is not
+/// significant. As in ZooKeeper, an unknown class does not prevent startup; its scheme is just
+/// unavailable.
 fn providers(settings: &mut Settings) -> Vec<Provider> {
     let mut providers = Vec::new();
     let mut unknown = Vec::new();
@@ -87,8 +88,8 @@ fn further_schemes(settings: &Settings, providers: &[Provider]) -> FurtherScheme
     }
 }
 
-/// A scheme that does not exist would either lock all clients out or let all in, so both cases are
-/// errors.
+/// Returns the schemes of which a client must use one. Requiring an unavailable scheme is an error,
+/// because it would either lock all clients out or let all of them in.
 fn required_schemes(
     settings: &mut Settings,
     digest: bool,

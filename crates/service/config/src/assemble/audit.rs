@@ -1,4 +1,4 @@
-//! Makes the settings of the audit log.
+//! Builds the audit log settings.
 
 use crate::model::Audit;
 use crate::settings::Settings;

@@ -1,8 +1,8 @@
-//! Makes the settings of SASL logins: of clients and between servers.
+//! Builds the SASL authentication settings, for clients and between servers.
 //!
-//! The users and their passwords are in a JAAS file, which a key names. As in ZooKeeper, a server
-//! does not start on a file that it cannot read, and serves without logins if the file has no
-//! section for clients.
+//! Users and their passwords are in the JAAS file named by `java.security.auth.login.config`. As in
+//! ZooKeeper, the server does not start if it cannot read the file, and runs without client SASL
+//! authentication if the file has no section for clients.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use crate::model::{Kerberos, Logins, MemberGuests, MemberLogins, OwnLogin, Users
 use crate::settings::{Setting, Settings};
 use sasl::{Jaas, Krb5, Mechanism, Password, Place, Section};
 
-/// The file with the users, and its name for messages.
+/// The parsed JAAS file, and its name for use in messages.
 struct File {
     name: Arc<str>,
     jaas: Jaas,
@@ -22,7 +22,7 @@ struct File {
 pub(super) fn logins(settings: &mut Settings, outside: &Outside<'_>, has_members: bool) -> Logins {
     let named = settings.setting(JAAS_KEY).cloned();
     let file = named.as_ref().and_then(|setting| read(settings, outside, setting));
-    // What is missing in a file that cannot be read is not missing.
+    // Do not report missing sections if the file could not be read.
     let is_known = file.is_some() || named.is_none();
     let is_between_members = members_need_logins(settings) && has_members && is_known;
     Logins {
@@ -34,7 +34,7 @@ pub(super) fn logins(settings: &mut Settings, outside: &Outside<'_>, has_members
 }
 
 fn read(settings: &mut Settings, outside: &Outside<'_>, setting: &Setting) -> Option<File> {
-    // Java takes a URL as well, and lets a second `=` say that no other file counts.
+    // Java also accepts a URL, and a second `=` to make this the only JAAS file.
     let path = setting.entry.value.trim_start_matches('=');
     let path =
         path.strip_prefix("file:").map_or(path, |path| path.strip_prefix("//").unwrap_or(path));
@@ -89,7 +89,7 @@ fn clients(settings: &mut Settings, file: &File) -> Option<Users> {
     Some(users)
 }
 
-/// Whether the section is for logins by tickets, and this build has them.
+/// Whether the section uses Kerberos and this build supports Kerberos.
 fn is_kerberos(section: &Section) -> bool {
     cfg!(feature = "kerberos") && section.mechanism() == Mechanism::Kerberos
 }
@@ -108,7 +108,8 @@ fn kerberos(settings: &Settings, file: &File) -> Option<Kerberos> {
     })
 }
 
-/// The users of a section whose mechanism is built.
+/// Returns the users of a DIGEST-MD5 section. A Kerberos section is reported as unsupported by this
+/// build.
 fn users(settings: &mut Settings, file: &File, section: &Section, name: &str) -> Option<Users> {
     if section.mechanism() == Mechanism::DigestMd5 {
         return Some(section.users());
@@ -123,8 +124,8 @@ fn reject(settings: &mut Settings, file: &File, at: &Section, wrong: String, all
     settings.errors.push(Error::Malformed { at, wrong, allowed: allowed.to_owned() });
 }
 
-/// Whether there are logins between members. The keys depend on each other, for a member that does
-/// not log in is refused by those that demand it.
+/// Whether members authenticate to each other with SASL. Also checks the dependencies between the
+/// keys: a member that does not authenticate is rejected by members that require authentication.
 fn members_need_logins(settings: &mut Settings) -> bool {
     for (key, needed) in
         [(SERVER_KEY, ENABLE_KEY), (LEARNER_KEY, ENABLE_KEY), (SERVER_KEY, LEARNER_KEY)]
@@ -181,12 +182,13 @@ fn guests(
     }
     let option = |name: &str| section.option(name).map(|value| value.reveal().to_owned());
     let keytab = option("keyTab").map_or(Place::System, Place::At);
-    // The JDK takes a star for all keys.
+    // In the JDK, `*` means all keys in the keytab.
     let principal = option("principal").filter(|principal| principal != "*");
     Some(MemberGuests::Tickets { keytab, principal })
 }
 
-/// The name and the password of this member. They may be missing as long as it does not log in.
+/// Returns this member's user name and password. They are required only if the member authenticates
+/// to its peers.
 fn password(
     settings: &mut Settings,
     file: &File,
@@ -201,7 +203,8 @@ fn password(
     own.map(|(user, password)| OwnLogin::Password(user.to_owned(), password.clone()))
 }
 
-/// The tickets of this member. They may be missing as long as it does not log in.
+/// Returns this member's Kerberos credentials. They are required only if the member authenticates
+/// to its peers.
 fn tickets(
     settings: &mut Settings,
     file: &File,

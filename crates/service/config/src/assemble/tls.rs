@@ -1,11 +1,11 @@
-//! Makes the settings of TLS: for clients and between servers.
+//! Builds the TLS settings, for clients and between servers.
 
 use crate::model::{BetweenServers, Certificates, Listen, Tls};
 use crate::settings::Settings;
 use java_config::tls::{ClientAuth, Format, Online, Options, Password, Store, Version};
 use std::path::PathBuf;
 
-/// Makes the settings. `listen` is the second port for clients, if there is one.
+/// Builds the TLS settings. `listen` is the second client port, if there is one.
 pub(super) fn tls(settings: &mut Settings, listen: Option<Listen>, has_others: bool) -> Tls {
     let clients = certificates(settings, "ssl.", "client.certReload");
     let servers = certificates(settings, "ssl.quorum.", "sslQuorumReloadCertFiles");
@@ -32,13 +32,14 @@ pub(super) fn tls(settings: &mut Settings, listen: Option<Listen>, has_others: b
     }
 }
 
-/// Reads the keys that exist for clients and between servers. `reload` is the key that asks for
-/// changed files.
+/// Reads the keys that exist both for clients and between servers. `reload` is the key that enables
+/// reloading of changed certificate files.
 fn certificates(settings: &mut Settings, prefix: &str, reload: &str) -> Certificates {
     let key = |suffix: &str| format!("{prefix}{suffix}");
     let is_between_servers = prefix == "ssl.quorum.";
-    // In its FIPS mode, which is the default, ZooKeeper cannot check names between servers. So its
-    // ensembles run with certificates that have other names. Who asks for the check gets it.
+    // In FIPS mode, which is its default, ZooKeeper cannot verify host names between servers, so
+    // existing ensembles run with certificates whose names do not match. In that mode names are
+    // therefore verified only if the operator sets the key explicitly.
     let names = settings.bool(&key("hostnameVerification"));
     let skips_names = is_between_servers
         && settings.bool("fips-mode")
@@ -68,7 +69,8 @@ fn certificates(settings: &mut Settings, prefix: &str, reload: &str) -> Certific
     Certificates { options, detection_timeout: timeout.max(crate::settings::millis(1)) }
 }
 
-/// The store whose keys begin with this name. A file with the password counts before a password.
+/// Returns the store whose keys have the prefix `name`. A password file takes precedence over an
+/// inline password.
 pub(super) fn store(settings: &Settings, name: &str) -> Option<Store> {
     let text = |suffix: &str| {
         let key = format!("{name}.{suffix}");
@@ -84,9 +86,9 @@ pub(super) fn store(settings: &Settings, name: &str) -> Option<Store> {
     })
 }
 
-/// The versions that are spoken. As in ZooKeeper, `enabledProtocols` lists them, and without it
-/// a `protocol` that is set is the only one for clients (`ClientX509Util`), and the newest one
-/// between members (`SSLContextAndOptions`).
+/// Returns the enabled TLS versions. As in ZooKeeper, `enabledProtocols` lists them. Without that
+/// key, an explicit `protocol` is the only version for clients (`ClientX509Util`) and the highest
+/// version between members (`SSLContextAndOptions`).
 pub(super) fn versions(settings: &mut Settings, prefix: &str) -> Vec<Version> {
     let name = format!("{prefix}enabledProtocols");
     let Some(listed) = list(settings, &name) else {
@@ -118,7 +120,7 @@ pub(super) fn versions(settings: &mut Settings, prefix: &str) -> Vec<Version> {
     versions
 }
 
-/// The file with revocation lists, and who is asked online.
+/// Returns the CRL file and the online revocation checks to perform.
 fn revocation(settings: &mut Settings, prefix: &str) -> (Option<PathBuf>, Online) {
     let asks_lists = settings.bool_if_set(&format!("{prefix}crl")) == Some(true);
     let asks_responders = settings.bool(&format!("{prefix}ocsp"));
@@ -128,7 +130,8 @@ fn revocation(settings: &mut Settings, prefix: &str) -> (Option<PathBuf>, Online
     (lists, online)
 }
 
-/// Reports that a key which asks for TLS has no certificates to go with it.
+/// Reports an error if the key `name` enables TLS but a required key store or trust store is not
+/// set.
 fn check_stores(settings: &mut Settings, name: &str, prefix: &str, certificates: &Certificates) {
     let is_on = settings.bool_if_set(name).unwrap_or_else(|| settings.counts(name));
     let Some(setting) = settings.setting(name).cloned().filter(|_| is_on) else { return };
@@ -139,7 +142,7 @@ fn check_stores(settings: &mut Settings, name: &str, prefix: &str, certificates:
         ("trustStore.location", certificates.trust_store.is_none() && needs_trust),
     ];
     for (key, _) in lacking.into_iter().filter(|(_, is_lacking)| *is_lacking) {
-        // The value may have been wrong, which is reported already.
+        // If the key is present with an invalid value, that was already reported.
         if !settings.mentions(&format!("{prefix}{key}")) {
             let wrong = format!("{prefix}{key} is not set");
             let allowed = format!("the same, and a file in {prefix}{key}");

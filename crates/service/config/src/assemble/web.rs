@@ -1,4 +1,4 @@
-//! Makes the settings of the HTTP ports: the admin server and the metrics.
+//! Builds the settings of the HTTP ports: the admin server and the metrics endpoint.
 
 use std::time::Duration;
 
@@ -16,8 +16,9 @@ pub(super) fn web(settings: &mut Settings) -> Web {
     Web { admin: admin(settings), metrics: metrics(settings), access }
 }
 
-/// ZooKeeper 3.9 opens the admin server on all addresses without being asked, and 3.10 does not. Here
-/// it runs if a key asks for it, or says how.
+/// ZooKeeper 3.9 starts the admin server on all addresses by default, and 3.10 does not. Here
+/// `admin.enableServer` decides. If it is not set, any other honoured `admin.*` key enables the
+/// server.
 fn admin(settings: &Settings) -> Option<Admin> {
     let is_set = |name: &str| settings.setting(name).is_some();
     let asks = |key: &Key| key.disposition == Disposition::Honoured && is_set(key.name);
@@ -72,7 +73,7 @@ fn metrics(settings: &mut Settings) -> Option<MetricsPort> {
     })
 }
 
-/// The certificates of the port for Prometheus. Changed files are taken up, as by Jetty.
+/// Returns the certificates of the Prometheus port. Changed files are reloaded, as in Jetty.
 fn certificates(settings: &mut Settings) -> Certificates {
     let versions = match settings.text("metricsProvider.ssl.enabledProtocols") {
         Some(_) => tls::versions(settings, "metricsProvider.ssl."),
@@ -103,14 +104,14 @@ fn port(settings: &Settings, name: &str) -> Option<u16> {
 
 const ADMIN_SERVER: &str = "admin.enableServer";
 const PROMETHEUS: &str = "org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider";
-/// Providers that open no port. What they publish is in `mntr` in any case.
+/// Providers that open no port. Their metrics are always available through `mntr`.
 const WITHOUT_PORT: [&str; 2] = [
     "org.apache.zookeeper.metrics.impl.DefaultMetricsProvider",
     "org.apache.zookeeper.metrics.impl.NullMetricsProvider",
 ];
-/// The port of ZooKeeper's provider if none is set.
+/// The default port of ZooKeeper's Prometheus provider.
 const HTTP_PORT_DEFAULT: u16 = 7000;
-/// A connection without a limit could stay for ever, so "off" is a day.
+/// Without a timeout an idle connection could stay open forever, so "off" means one day.
 const IDLE_LONGEST: Duration = Duration::from_hours(24);
 /// How long a client may take to send its first byte. No key sets it for this port.
 const DETECTION_TIMEOUT: Duration = Duration::from_secs(5);

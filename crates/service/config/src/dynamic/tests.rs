@@ -1,4 +1,4 @@
-//! The texts against what ZooKeeper 3.8.0 wrote: see `testdata/README.md`.
+//! Compares the generated files with those written by ZooKeeper 3.8.0; see `testdata/README.md`.
 
 use std::collections::BTreeSet;
 
@@ -23,7 +23,8 @@ fn last_line(text: &[u8]) -> &str {
     std::str::from_utf8(text).expect("text").lines().last().expect("a line")
 }
 
-/// The first text becomes the second when the configuration comes into force.
+/// Checks that the static file changes from `before` to `after` when the configuration is
+/// committed.
 fn check(before: &[u8], after: &[u8], folder: &str, me: i64, dynamic: &str, version: i64) {
     let members = membership(dynamic, version);
     let static_file = Path::new(folder).join("zoo.cfg");

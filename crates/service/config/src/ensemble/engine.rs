@@ -1,4 +1,4 @@
-//! Chooses the engine of an ensemble, and says which settings it cannot follow.
+//! Selects the engine of an ensemble and reports the settings that the engine does not support.
 
 use broadcast::{EngineKind, Store};
 use wire::quorum::Membership;
@@ -7,8 +7,8 @@ use super::udp;
 use crate::model::Engine;
 use crate::settings::Settings;
 
-/// The engine that the keys choose. Keys without effect under it get a warning; groups under an
-/// engine that decides by majorities are an error.
+/// Returns the configured engine. Keys that have no effect with it cause a warning. Groups are an
+/// error if the engine supports only majority quorums.
 pub(super) fn engine(settings: &mut Settings, committed: &Membership) -> Engine {
     let kind = chosen(settings);
     let capabilities = kind.capabilities();
@@ -56,8 +56,9 @@ pub(super) fn engine(settings: &mut Settings, committed: &Membership) -> Engine 
     }
 }
 
-/// How many voters must have a write. More than there are cannot; but if voters were removed while the
-/// ensemble ran, the server still starts, and all must have it.
+/// Returns the write quorum size. A size above the number of voters is an error, unless a
+/// reconfiguration may have removed voters: then the server still starts, and a write needs all
+/// voters.
 fn write_quorum(settings: &mut Settings, committed: &Membership) -> Option<u16> {
     let wanted = settings.int_if_set("quorate.paxos.writeQuorum")?;
     let voters = committed.voters().count();
@@ -76,8 +77,8 @@ fn write_quorum(settings: &mut Settings, committed: &Membership) -> Option<u16> 
     None
 }
 
-/// Keys that only ZooKeeper's protocol knows, with the reason for the warning, in which `{}` is the
-/// engine. `syncLimit` is not among them, since the file of every ensemble has it.
+/// Keys that apply only to ZAB, each with the reason given in the warning, where `{}` is replaced
+/// by the engine. `syncLimit` is not listed, because every ensemble's file has it.
 const OF_ZAB: &[(&str, &str)] = &[
     ("observerMasterPort", "under {} observers learn from the leader"),
     ("fastleader.minNotificationInterval", ELECTIONS),
@@ -88,14 +89,14 @@ const OF_ZAB: &[(&str, &str)] = &[
     ("snapshotSizeFactor", LEARNERS),
     ("forceSnapshotSync", LEARNERS),
 ];
-/// Keys that only ZooKeeper's transaction logs know.
+/// Keys that apply only to ZooKeeper's transaction log format.
 const OF_TXN_LOGS: &[(&str, &str)] =
     &[("preAllocSize", JOURNAL), ("txnLogSizeLimitInKb", JOURNAL), ("forceSync", JOURNAL)];
 const ELECTIONS: &str = "{} has elections of its own";
 const LEARNERS: &str = "a {} leader sends its log as far as it has it in memory, else the state";
 const JOURNAL: &str = "{} has a journal of its own, in segments of 64 MiB, and always syncs it";
 
-/// A server that runs alone cannot have the engine of an ensemble.
+/// Rejects any engine other than the default on a standalone server.
 pub(super) fn reject_alone(settings: &mut Settings) {
     let default = EngineKind::ALL[0];
     if chosen(settings) != default {
@@ -106,13 +107,14 @@ pub(super) fn reject_alone(settings: &mut Settings) {
     }
 }
 
-/// The engine that the file names. For a wrong name, which is reported already, it is the default.
+/// Returns the engine named in the file, or the default if the name is invalid (which was already
+/// reported).
 fn chosen(settings: &Settings) -> EngineKind {
     let named = settings.text("engine").and_then(|name| EngineKind::named(&name));
     named.unwrap_or(EngineKind::ALL[0])
 }
 
-/// Warns that a key has no effect under this engine.
+/// Warns that a key has no effect with this engine.
 pub(super) fn warn(settings: &mut Settings, key: &str, why: &str) {
     if let Some(setting) = settings.setting(key) {
         let at = setting.entry.at.clone();

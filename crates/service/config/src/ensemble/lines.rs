@@ -1,9 +1,9 @@
-//! Checks the lines of servers, groups and weights: first each by itself, so that one start reports
-//! all errors, and then all of them together.
+//! Validates the server, group and weight lines: first individually, so that a single run reports
+//! all errors, and then as a whole.
 //!
-//! The checks are stricter than ZooKeeper's: the lines of one server, group or weight may not
-//! contradict each other, ports are not 0, ids are not negative, and no two servers have the same
-//! address. A line that repeats another is accepted, since some scripts append their lines at every
+//! The checks are stricter than ZooKeeper's: lines for the same server, group or weight must not
+//! contradict each other, ports must not be 0, ids must not be negative, and no two servers may
+//! share an address. Duplicate lines are accepted, because some scripts append their lines at every
 //! start.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,7 +13,7 @@ use wire::quorum::{Address, Membership, MembershipError, Problem, Rules, Server}
 use crate::keys::{self, Key};
 use crate::settings::{Entry, Settings};
 
-/// The configuration that the lines make; `None` if there were errors, which are added to those in
+/// Builds the membership from the lines. Returns `None` on errors, which are collected in
 /// `settings`.
 pub(super) fn membership(
     settings: &mut Settings,
@@ -53,7 +53,7 @@ pub(super) fn membership(
     }
 }
 
-/// The lines without those that repeat another with the same number and the same value.
+/// Removes lines that have the same number and value as an earlier line.
 fn distinct(lines: &[Entry]) -> Vec<Entry> {
     let mut seen: BTreeSet<(&str, i64, &str)> = BTreeSet::new();
     let mut distinct = Vec::new();
@@ -71,10 +71,10 @@ pub(super) fn of_server(lines: &[Entry], id: i64) -> Option<&Entry> {
     lines.iter().find(|line| line.key.starts_with("server.") && number(line) == Some(id))
 }
 
-/// Checks a line by itself. Returns the server if the line describes one.
+/// Validates a single line. Returns the server if it is a server line.
 fn check(line: &Entry, rules: &Rules) -> Result<Option<Server>, String> {
     if !line.key.starts_with("server.") {
-        // A group or a weight alone makes no ensemble, which is no error here.
+        // A group or weight line alone does not form an ensemble, which is not an error here.
         let rules = Rules { standalone: true, ..*rules };
         return match Membership::from_entries([(line.key.as_str(), line.value.as_str())], &rules) {
             Ok(_) | Err(MembershipError { problem: Problem::NoWeight(_), .. }) => Ok(None),
@@ -90,8 +90,7 @@ fn check(line: &Entry, rules: &Rules) -> Result<Option<Server>, String> {
     Ok(Some(server))
 }
 
-/// No two servers may have the same address, be it for other members or for clients. Addresses for
-/// clients that stand for the whole machine do not count.
+/// Checks that no two servers share a peer or client address. Wildcard client addresses are exempt.
 fn check_addresses(server: &Server, others: &[Server]) -> Result<(), String> {
     for other in others {
         let taken = |address: &Address| addresses(other).any(|its| its.is_same(address));
@@ -119,7 +118,7 @@ fn id_text(line: &Entry) -> &str {
     line.key.split_once('.').map_or("", |(_, id)| id)
 }
 
-/// The row of the table that stands for the line.
+/// The row of the key table for this line.
 pub(super) fn row(line: &Entry) -> &'static Key {
     let name = match line.key.as_str() {
         key if key.starts_with("group") => "group.*",
@@ -137,7 +136,7 @@ fn allowed(line: &Entry) -> String {
     }
 }
 
-/// What is allowed, for errors of the lines as a whole.
+/// Describes the allowed values, for an error that concerns the lines as a whole.
 fn together(problem: &Problem, line: &Entry) -> String {
     if *problem == Problem::NoParticipants {
         "at least one participant".to_owned()

@@ -72,7 +72,7 @@ fn bad_my_id(path: &Path, wrong: String) -> Error {
     Error::Malformed { at, wrong, allowed }
 }
 
-/// The file with a server's id, in the data folder.
+/// The file in the data directory that holds the server's id.
 const MY_ID_FILE: &str = "myid";
-/// How much of a wrong content the error shows.
+/// How many characters of invalid content the error message shows.
 const MY_ID_SHOWN_CHARS: usize = 20;

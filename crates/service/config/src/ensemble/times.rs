@@ -1,4 +1,4 @@
-//! Limits on the time that elections, connections and synchronization may take.
+//! Timeouts for elections, connections and synchronization.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,7 +27,7 @@ pub(super) fn times(settings: &mut Settings, file: Option<&Arc<str>>) -> Times {
     }
 }
 
-/// The shortest time between two repetitions of a vote may not be above the longest.
+/// Checks that the minimum interval between vote retransmissions does not exceed the maximum.
 fn check_notifications(settings: &mut Settings) {
     let (min_ms, max_ms) = (settings.int(NOTIFY_MIN), settings.int(NOTIFY_MAX));
     if min_ms <= max_ms {
@@ -42,7 +42,7 @@ fn check_notifications(settings: &mut Settings) {
     }
 }
 
-/// A limit in ticks, which the file of an ensemble must have.
+/// Reads a timeout in ticks that is required in an ensemble's configuration file.
 fn ticks(
     settings: &mut Settings,
     file: Option<&Arc<str>>,

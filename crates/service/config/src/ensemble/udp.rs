@@ -1,4 +1,4 @@
-//! Reads how the members of a ring send their datagrams.
+//! Reads the UDP transport settings of a Totem ring.
 
 use super::engine::warn;
 use crate::model::Udp;
@@ -7,10 +7,10 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use wire::quorum::Membership;
 
-/// The keys of an engine with datagrams.
+/// The keys that apply only to an engine that uses datagrams.
 pub(super) const KEYS: &[&str] = &[TRANSPORT, GROUP, INTERFACE, KEY_FILE];
 
-/// `None` if datagrams take the members' connections.
+/// Returns `None` if datagrams are sent over the members' TCP connections.
 pub(super) fn udp(settings: &mut Settings, committed: &Membership) -> Option<Udp> {
     if !settings.text(TRANSPORT).is_some_and(|name| name.eq_ignore_ascii_case("udp")) {
         for key in [GROUP, INTERFACE, KEY_FILE] {

@@ -1,4 +1,5 @@
-//! The folders that ZooKeeper 3.8 used for the same file, and what is chosen when some are there.
+//! Tests which directory is chosen, given the directories that ZooKeeper 3.8 used for the same
+//! file.
 
 use expect_test::{Expect, expect};
 use proptest::prelude::*;
@@ -8,11 +9,11 @@ use super::*;
 use crate::{Errors, Loaded, Sources};
 
 const FILE: &str = "clientPort=1\ndataDir=/v/d\u{e4}ten";
-/// What the file seems to name.
+/// The directory that the file appears to name.
 const WRITTEN: &str = "/v/d\u{e4}ten";
-/// What ZooKeeper made of it in the locale `C.UTF-8`.
+/// The directory that ZooKeeper used in the `C.UTF-8` locale.
 const OF_ZOOKEEPER: &str = "/v/d\u{c3}\u{a4}ten";
-/// The same in the locale `C`.
+/// The directory that ZooKeeper used in the `C` locale.
 const IN_ASCII: &str = "/v/d??ten";
 
 fn load(file: &[u8], there: &[(&str, Holds)], links: &[(&str, &str)]) -> Result<Loaded, Errors> {
@@ -42,7 +43,7 @@ fn the_folder_with_the_database_is_the_one() {
     use Holds::{Database, MyId, Nothing};
     for folder in [WRITTEN, OF_ZOOKEEPER, IN_ASCII] {
         assert_eq!(chosen(FILE, &[(folder, Database)]), Path::new(folder));
-        // The start script makes the folder as it is written, for its own file.
+        // The start script creates the directory under its literal name, for its own file.
         let others = [(WRITTEN, Nothing), (OF_ZOOKEEPER, MyId), (folder, Database)];
         let others: Vec<_> = others.into_iter().rev().collect();
         assert_eq!(chosen(FILE, &others), Path::new(folder));

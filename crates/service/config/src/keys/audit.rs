@@ -1,4 +1,4 @@
-//! Rows of the keys for the audit log.
+//! Keys for the audit log.
 
 use super::Disposition::Honoured;
 use super::Fallback::{Is, Unset};

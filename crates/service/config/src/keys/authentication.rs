@@ -1,4 +1,4 @@
-//! Rows of the keys for authentication: of clients, and between servers.
+//! Keys for authentication, of clients and between servers.
 
 use super::Disposition::{self, Honoured};
 use super::Fallback::{Is, Unset};
@@ -52,7 +52,7 @@ pub(super) const ROWS: &[Key] = keys! {
         "Whether certificates between servers are accepted whatever their names";
 };
 
-/// The names that the JDK knows.
+/// The digest algorithm names that the JDK accepts.
 const DIGESTS: &[&str] = &[
     "MD5",
     "SHA1",
@@ -92,7 +92,7 @@ pub(super) const BETWEEN_SERVERS: &[Key] = keys! {
         "Kerberos name of the other members; in service/_HOST the second part is the host's name";
 };
 
-/// Of keys that only logins by Kerberos need.
+/// The disposition of keys that apply only to Kerberos authentication.
 const fn kerberos(unless: Option<&'static str>) -> Disposition {
     if cfg!(feature = "kerberos") {
         Honoured

@@ -1,4 +1,4 @@
-//! Rows of the keys for client connections, sessions and overload.
+//! Keys for client connections, sessions and throttling.
 
 use super::Disposition::Honoured;
 use super::Fallback::{Derived, Is, Unset};

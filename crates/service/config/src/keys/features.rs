@@ -1,4 +1,4 @@
-//! Rows of the keys for optional features and access.
+//! Keys for optional features and access control.
 
 use super::Disposition::Honoured;
 use super::Fallback::Is;

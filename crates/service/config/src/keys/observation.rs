@@ -1,4 +1,4 @@
-//! Rows of the keys for the admin server, metrics and diagnostics.
+//! Keys for the admin server, metrics and diagnostics.
 
 use super::Disposition::{Honoured, Inert};
 use super::Fallback::{Derived, Is, Unset};

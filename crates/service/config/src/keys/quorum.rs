@@ -1,8 +1,7 @@
-//! Rows of the keys that make and tune ensembles.
+//! Keys that define and tune ensembles.
 //!
-//! A key that would change who decides, or how members talk to each other, is refused as long as
-//! Quorate does not have the feature. A server that runs alone ignores keys that only tune an
-//! ensemble, without a warning.
+//! A key that would change how quorums are formed or how members communicate is refused if Quorate
+//! lacks the feature. A standalone server ignores ensemble tuning keys without a warning.
 
 use super::Disposition::{Honoured, Inert};
 use super::Fallback::{Derived, Is, Unset};

@@ -1,4 +1,4 @@
-//! Rows of the keys that say where and how data is stored.
+//! Keys for where and how data is stored.
 
 use super::Disposition::Honoured;
 use super::Fallback::{Derived, Is, Required, Unset};

@@ -1,4 +1,4 @@
-//! Rows of the TLS keys. Most exist twice: for the client port (`ssl.`) and between servers
+//! Keys for TLS. Most exist twice: for the client port (`ssl.`) and between servers
 //! (`ssl.quorum.`).
 
 use super::Disposition::{Honoured, Inert};
@@ -7,7 +7,7 @@ use super::Kind::{Address, Choice, Csv, LenientBool, Path, Secret, StrictBool, T
 use super::Unit::{Count, Milliseconds};
 use super::{Key, PORT, Spelling, any_int, int, keys, refused, refused_unless};
 
-/// Two rows for each line, and the rows that exist for the client port only.
+/// Expands each `both` line to two rows, and each `client` line to one row for the client port.
 macro_rules! tls {
     ($(both $suffix:literal $kind:expr, $fallback:expr, $disposition:expr, $help:literal;)*
      $(client $only:literal $only_kind:expr, $only_fallback:expr, $only_disposition:expr,

@@ -5,14 +5,14 @@ use std::path::{Path, PathBuf};
 /// The settings of the audit log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Audit {
-    /// Whether there is one (`audit.enable`).
+    /// Whether audit logging is enabled (`audit.enable`).
     pub enabled: bool,
-    /// Its own file (`quorate.audit.file`); `None` if its lines are in the server's log.
+    /// The audit log file (`quorate.audit.file`); `None` if audit lines go to the server's log.
     pub file: Option<PathBuf>,
 }
 
 impl Audit {
-    /// The file that is written: that of an audit log which is on.
+    /// The audit log file, if one is set and audit logging is enabled.
     #[must_use]
     pub fn log_file(&self) -> Option<&Path> {
         self.file.as_deref().filter(|_| self.enabled)

@@ -1,104 +1,104 @@
-//! The settings of SASL logins, of clients and between servers, and of the schemes that a server
-//! knows only if it is told to.
+//! The settings of SASL authentication, for clients and between servers, and of the schemes that
+//! are available only if configured.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use sasl::{Krb5, Password, Place};
 
-/// The settings of SASL logins: of clients and between servers.
+/// The settings of SASL authentication, for clients and between servers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Logins {
-    /// The clients that can log in; `None` if none can.
+    /// The client users that can authenticate with a password; `None` if there are none.
     pub clients: Option<Users>,
-    /// How clients log in by Kerberos tickets; `None` if they do not.
+    /// Kerberos authentication of clients; `None` if it is disabled.
     pub kerberos: Option<Kerberos>,
-    /// Whether a client whose login has failed may stay (`allowSaslFailedClients`).
+    /// Whether a client stays connected after failing to authenticate (`allowSaslFailedClients`).
     pub keeps_failed_clients: bool,
-    /// The logins between the members of an ensemble (`quorum.auth.enableSasl`); `None` if there
-    /// are none.
+    /// Authentication between the members of an ensemble (`quorum.auth.enableSasl`); `None` if it
+    /// is disabled.
     pub members: Option<MemberLogins>,
 }
 
-/// How clients log in by Kerberos tickets.
+/// The settings of Kerberos authentication for clients.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Kerberos {
-    /// The file with the server's keys; `None` for the system's.
+    /// The server's keytab; `None` for the system default.
     pub keytab: Option<PathBuf>,
-    /// The realm of the server's own name, whose principals need no rule.
+    /// The realm of the server's own principal. Principals in this realm need no rule.
     pub realm: String,
-    /// The rules that make users of principals (`security.auth_to_local`).
+    /// The rules that map principals to user names (`security.auth_to_local`).
     pub rules: String,
-    /// Whether users are named without the host in their principal.
+    /// Whether the principal's host is removed from the user name.
     pub removes_host: bool,
-    /// Whether users are named without the realm of their principal.
+    /// Whether the principal's realm is removed from the user name.
     pub removes_realm: bool,
 }
 
-/// Names and their passwords, from a section of the JAAS file.
+/// User names and passwords from a section of the JAAS file.
 pub type Users = BTreeMap<String, Password>;
 
-/// The logins between the members of an ensemble.
+/// The settings of SASL authentication between the members of an ensemble.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberLogins {
-    /// The members that can log in here (`quorum.auth.server.saslLoginContext`).
+    /// How peers authenticate to this member (`quorum.auth.server.saslLoginContext`).
     pub guests: MemberGuests,
-    /// Whether others must log in (`quorum.auth.serverRequireSasl`).
+    /// Whether peers must authenticate (`quorum.auth.serverRequireSasl`).
     pub required: bool,
-    /// How this member logs in at others (`quorum.auth.learner.saslLoginContext`); `None` if it does
-    /// not (`quorum.auth.learnerRequireSasl`).
+    /// How this member authenticates to its peers (`quorum.auth.learner.saslLoginContext`); `None`
+    /// if it does not (`quorum.auth.learnerRequireSasl`).
     pub own: Option<OwnLogin>,
 }
 
-/// How other members prove who they are.
+/// How peers authenticate to this member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MemberGuests {
-    /// By these names and passwords.
+    /// With one of these user names and passwords.
     Users(Users),
-    /// By Kerberos tickets, which are checked with these keys.
+    /// With Kerberos tickets, which are verified against a keytab.
     Tickets {
-        /// The file with the keys.
+        /// The keytab.
         keytab: Place,
-        /// The name that tickets must be for; `None` for all that the file has keys of.
+        /// The service principal that tickets must be for; `None` for any principal in the keytab.
         principal: Option<String>,
     },
 }
 
-/// How a member proves to others who it is.
+/// How a member authenticates to its peers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum OwnLogin {
-    /// By a name and a password.
+    /// With a user name and password.
     Password(String, Password),
-    /// By Kerberos tickets.
+    /// With Kerberos tickets.
     Tickets {
-        /// Where they come from.
+        /// The source of the tickets.
         krb5: Krb5,
-        /// The name of the others, in which `_HOST` stands for the host
+        /// The peers' service principal, in which `_HOST` is replaced by the peer's host name
         /// (`quorum.auth.kerberos.servicePrincipal`).
         others: String,
-        /// Their realm, if the name has none (`server.realm`).
+        /// The peers' realm, if the principal has none (`server.realm`).
         realm: Option<String>,
         /// The program that renews tickets (`kinit`).
         kinit: String,
     },
 }
 
-/// The schemes that a server knows only if `authProvider.*` or another key names them.
+/// The schemes that are available only if `authProvider.*` or another key enables them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FurtherSchemes {
-    /// Whether access lists can name the subjects of client certificates (scheme `x509`). It is so
-    /// wherever clients can connect by TLS.
+    /// Whether ACLs can name the subjects of client certificates (scheme `x509`). Always true if
+    /// clients can connect over TLS.
     pub x509: bool,
-    /// The subject that may do everything (`X509AuthenticationProvider.superUser`).
+    /// The certificate subject of the superuser (`X509AuthenticationProvider.superUser`).
     pub x509_superuser: Option<String>,
-    /// Whether access lists can name the users of SASL logins (scheme `sasl`).
+    /// Whether ACLs can name SASL users (scheme `sasl`).
     pub sasl: bool,
-    /// An entry of an access list with this name is for everyone who has logged in by SASL
+    /// An ACL entry with this id matches every client that has authenticated with SASL
     /// (`letAnySaslUserDoX`).
     pub any_sasl_user: Option<String>,
-    /// The SASL users who may do everything (`superUser`, `superUser.*`).
+    /// The SASL users that are superusers (`superUser`, `superUser.*`).
     pub sasl_superusers: BTreeSet<String>,
-    /// The names of this ensemble, one of which a client can demand (`ensembleAuthName`). An empty
-    /// set meets each demand; `None` if the scheme `ensemble` is unknown.
+    /// The names of this ensemble, one of which a client can require (`ensembleAuthName`). An empty
+    /// set matches any name; `None` if the `ensemble` scheme is not enabled.
     pub ensemble_names: Option<BTreeSet<String>>,
 }

@@ -8,21 +8,22 @@ use std::time::Duration;
 /// The settings of the HTTP ports.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Web {
-    /// The admin server, with the health of the server for orchestrators; `None` if nobody asks for it
-    /// (`admin.enableServer`, or any other key `admin.*`).
+    /// The admin server, which also serves health checks for orchestrators; `None` unless it is
+    /// enabled (by `admin.enableServer` or any other `admin.*` key).
     pub admin: Option<Admin>,
     /// The port for Prometheus; `None` unless `metricsProvider.className` names that provider.
     pub metrics: Option<MetricsPort>,
-    /// Who may use both.
+    /// Access control for both ports.
     pub access: HttpAccess,
 }
 
-/// Who may use the HTTP ports.
+/// Access control for the HTTP ports.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct HttpAccess {
-    /// The bearer tokens of which a request needs one (`quorate.http.tokenFile`).
+    /// The file of bearer tokens, one of which every request must present
+    /// (`quorate.http.tokenFile`).
     pub token_file: Option<PathBuf>,
-    /// Further names that are accepted in `Host` and `Origin` (`quorate.http.allowedHosts`).
+    /// Additional host names accepted in `Host` and `Origin` (`quorate.http.allowedHosts`).
     pub hosts: Vec<String>,
 }
 
@@ -30,20 +31,20 @@ pub struct HttpAccess {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Admin {
     /// A host name or an IP address of this machine (`admin.serverAddress`). Most commands need no
-    /// login, so choose one that only operators reach.
+    /// authentication, so choose an address that only operators can reach.
     pub address: String,
-    /// The port; 0 takes any free one (`admin.serverPort`).
+    /// The port; 0 selects any free port (`admin.serverPort`).
     pub port: u16,
-    /// The path in front of the commands' names (`admin.commandURL`).
+    /// The URL path prefix of the commands (`admin.commandURL`).
     pub command_url: String,
-    /// A silent connection is closed after this time (`admin.idleTimeout`).
+    /// An idle connection is closed after this time (`admin.idleTimeout`).
     pub idle_max: Duration,
     /// Whether connections are encrypted (`admin.portUnification`, `admin.forceHttps`).
     pub encryption: Encryption,
     /// Whether clients with TLS need a certificate (`admin.needClientAuth`).
     pub client_certificates: bool,
-    /// The least time between two restores (`admin.rateLimiterIntervalInMS`). Snapshots may follow
-    /// each other a thousand times as fast, as in ZooKeeper.
+    /// The minimum interval between restores (`admin.rateLimiterIntervalInMS`). As in ZooKeeper,
+    /// the minimum interval between snapshots is a thousandth of this.
     pub restore_interval: Duration,
     /// Whether snapshots can be fetched (`admin.snapshot.enabled`).
     pub snapshots: bool,
@@ -54,11 +55,11 @@ pub struct Admin {
 /// Whether connections to a port are encrypted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Encryption {
-    /// No connection is.
+    /// No connection is encrypted.
     Off,
-    /// Those are whose client begins with TLS.
+    /// A connection is encrypted if the client starts a TLS handshake.
     Optional,
-    /// All are.
+    /// All connections are encrypted.
     Required,
 }
 
@@ -71,9 +72,9 @@ pub struct MetricsPort {
     pub http: Option<u16>,
     /// The port with TLS (`metricsProvider.httpsPort`).
     pub https: Option<u16>,
-    /// Whether figures of the process are among the metrics (`metricsProvider.exportJvmInfo`).
+    /// Whether process metrics are exported (`metricsProvider.exportJvmInfo`).
     pub process: bool,
-    /// The quantiles of summaries tell of the last one to two of these times
+    /// The rotation period of summaries, whose quantiles cover the last one to two periods
     /// (`metricsProvider.prometheusMetricsSummaryRotateSeconds`).
     pub rotation: Duration,
     /// The certificates of the port with TLS (`metricsProvider.ssl.*`).

@@ -1,4 +1,4 @@
-//! The reader against written files, and against its own writer.
+//! Tests the parser on literal files and in round trips with the writer.
 
 use expect_test::{Expect, expect};
 use proptest::prelude::*;

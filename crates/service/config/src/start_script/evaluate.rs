@@ -1,12 +1,12 @@
-//! Follows the assignments of a script, and keeps track of what it cannot know.
+//! Evaluates the assignments of a script and tracks which values are unknown.
 //!
-//! If only a shell could compute a variable, its value counts as unknown, and so do all values that
-//! are made of it. An assignment that may or may not happen (in `if`, behind `&&`) does not change
-//! a variable with JVM flags. There is a warning if `-D` flags could be lost by that, but
-//! not for options that only tune a JVM.
+//! A value that only a shell could compute is unknown, and so is every value derived from it. A
+//! conditional assignment (inside `if`, after `&&`) does not change a variable that holds JVM
+//! flags. A warning is issued if `-D` flags could be lost this way, but not for options that only
+//! tune a JVM.
 //!
 //! Limits: a value has at most [`VALUE_MAX_BYTES`], and at most [`COPIED_MAX_BYTES`] are copied
-//! from values into others.
+//! between values.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -28,14 +28,14 @@ pub(super) struct Shell<'a> {
     warnings: Vec<Warning>,
     /// How many bytes may still be copied from one value to another.
     copies_left: usize,
-    /// The path of the script that is being followed.
+    /// The path of the script being evaluated.
     script: Arc<str>,
-    /// How many `if`, `{`, `(` and the like are open.
+    /// The nesting depth of `if`, `{`, `(` and similar constructs.
     depth: i32,
 }
 
 impl<'a> Shell<'a> {
-    /// The variables after these scripts.
+    /// Evaluates the scripts and returns the resulting variables.
     pub(super) fn after(
         environment: Variable<'a>,
         scripts: &[Script],
@@ -69,7 +69,7 @@ impl<'a> Shell<'a> {
         self.warnings.push(Warning { at, text: format!("not read: {wrong}") });
     }
 
-    /// Follows a script.
+    /// Evaluates a script.
     fn run(&mut self, path: &str, bytes: &[u8]) {
         (self.script, self.depth) = (Arc::from(path), 0);
         if bytes.len() > FILE_SIZE_MAX_BYTES {
@@ -96,7 +96,7 @@ impl<'a> Shell<'a> {
         }
     }
 
-    /// The present value of a variable.
+    /// The current value of a variable.
     pub(super) fn flags_of(&self, name: &str) -> Vec<Piece> {
         if let Some(value) = self.variables.get(name) {
             return value.clone();
@@ -134,7 +134,7 @@ impl<'a> Shell<'a> {
         self.depth = (self.depth + command.brackets).max(0);
     }
 
-    /// The command without keywords such as `if` and `then`, which are counted in `depth`.
+    /// Strips leading keywords such as `if` and `then` from a command, and updates `depth`.
     fn after_keywords<'w>(&mut self, mut words: &'w [Word]) -> &'w [Word] {
         while let Some((word, rest)) = words.split_first() {
             match plain(word) {
@@ -208,7 +208,7 @@ impl<'a> Shell<'a> {
         (self.copies_left > 0).then(|| value.clone())
     }
 
-    /// Warns of flags that are left out because a part of them is unknown.
+    /// Warns about flags that are skipped because they are partly unknown.
     fn warn_of_unknown(&mut self, name: &str, pieces: &[Piece]) {
         for word in flags::split(pieces).into_iter().filter(|word| !word.is_whole) {
             if could_set_a_property(&word) {
@@ -220,7 +220,7 @@ impl<'a> Shell<'a> {
         }
     }
 
-    /// Warns of flags that a condition adds or removes.
+    /// Warns about flags that a conditional assignment would add or remove.
     fn warn_of_doubt(&mut self, line: u32, name: &str, pieces: &[Piece]) {
         let properties = |pieces: &[Piece]| -> Vec<flags::Word> {
             flags::split(pieces).into_iter().filter(could_set_a_property).collect()
@@ -232,7 +232,7 @@ impl<'a> Shell<'a> {
         }
     }
 
-    /// Warns of any other command that could set flags.
+    /// Warns about any other command that could set flags.
     fn warn_of_command(&mut self, line: u32, name: &str, words: &[Word]) {
         let is_flag = |part: &Part| match part {
             Part::Text(text) => text.contains("JVMFLAGS") || text.contains("-D"),
@@ -252,7 +252,7 @@ struct Assigned<'w> {
     /// The part of the value that is in the same part of the word as the `=`.
     first: Option<(u32, Part)>,
     rest: &'w [(u32, Part)],
-    /// Whether the value is appended to the present one (`+=`).
+    /// Whether the value is appended to the current value (`+=`).
     is_added: bool,
 }
 
@@ -279,7 +279,7 @@ fn could_set_a_property(word: &flags::Word) -> bool {
     word.text.starts_with("-D") || !word.is_whole && "-D".starts_with(&word.text)
 }
 
-/// The words of which every part is known.
+/// Keeps only the words that are fully known.
 fn known(pieces: &[Piece]) -> Vec<Piece> {
     if pieces.iter().all(|piece| piece.text.is_some()) {
         return pieces.to_vec();
@@ -288,17 +288,17 @@ fn known(pieces: &[Piece]) -> Vec<Piece> {
     words.map(|word| Piece::new(format!("{} ", word.text), word.at)).collect()
 }
 
-/// The longest value of a variable; real ones have some hundred bytes.
+/// The maximum size of a variable's value; real values have a few hundred bytes.
 const VALUE_MAX_BYTES: usize = 64 * 1024;
-/// How many bytes may be copied from variables into others, including the memory that keeps them.
-/// Values beyond that are unknown. Without this limit a short script could double a value many
-/// times. Real scripts need some KiB.
+/// The maximum number of bytes copied between variables, including memory overhead. Beyond the
+/// limit, values are unknown. Without it a short script could double a value many times. Real
+/// scripts need a few KiB.
 const COPIED_MAX_BYTES: usize = 1024 * 1024;
-/// The memory that a piece needs beside its text.
+/// The memory overhead of a piece, excluding its text.
 const PIECE_BYTES: usize = size_of::<Piece>();
 
-/// Variables that only the start script or its shell has: the environment of this process says
-/// nothing about them.
+/// Variables that only the start script or its shell defines, so they cannot be taken from this
+/// process's environment.
 const OF_THE_SHELL: [&str; 10] = [
     "ZOOBINDIR",
     "ZOOBIN",

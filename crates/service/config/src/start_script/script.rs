@@ -1,15 +1,16 @@
-//! Splits a shell script into commands: their words, and whether they run in any case.
+//! Splits a shell script into commands, recording their words and whether they run unconditionally.
 //!
-//! It knows only as much grammar as assignments need. Quotes, comments and continued lines are read
-//! as a shell reads them. `$NAME`, `${NAME}` and `${NAME:-text}` are variables; the result of any
-//! other expansion is unknown. Time and memory grow in proportion to the text.
+//! The parser covers only the grammar that assignments need. Quotes, comments and line
+//! continuations are handled as in a shell. `$NAME`, `${NAME}` and `${NAME:-text}` are variables;
+//! the result of any other expansion is unknown. Time and memory are linear in the size of the
+//! text.
 
 /// A part of a word.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Part {
     /// Plain characters, all from one line.
     Text(String),
-    /// A variable, and the text that stands in its place if it is empty.
+    /// A variable, and the default to use if it is empty.
     Variable(String, Option<String>),
     /// An expansion that only a shell can compute, such as the output of a command.
     Unknown,
@@ -22,8 +23,8 @@ pub(super) type Word = Vec<(u32, Part)>;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Command {
     pub(super) words: Vec<Word>,
-    /// Whether `&&`, `||`, `|` or `&` is beside the command, so that it may not run, or not in this
-    /// shell.
+    /// Whether the command is next to `&&`, `||`, `|` or `&`, so that it may not run, or may run in
+    /// a subshell.
     pub(super) is_joined: bool,
     /// The line of its first word.
     pub(super) line: u32,
@@ -31,7 +32,8 @@ pub(super) struct Command {
     pub(super) brackets: i32,
 }
 
-/// The commands of a script, and the line from which on it cannot be read, if there is one.
+/// Returns the commands of a script, and the line at which parsing stopped if it did not reach the
+/// end.
 pub(super) fn commands(text: &str) -> (Vec<Command>, Option<u32>) {
     let mut reader = Reader { rest: text, line: 1 };
     let (mut commands, mut command) = (Vec::new(), Command::default());
@@ -56,7 +58,7 @@ pub(super) fn commands(text: &str) -> (Vec<Command>, Option<u32>) {
                 command.brackets = if c == '(' { 1 } else { -1 };
                 commands.push(std::mem::take(&mut command));
             }
-            // The following lines are text for a command, and not commands.
+            // A here-document: the following lines are input, not commands.
             '<' if reader.rest.starts_with("<<") => return (commands, Some(line)),
             '<' | '>' => _ = reader.next(),
             _ => {
@@ -234,7 +236,7 @@ impl Reader<'_> {
         rest[..rest.len() - self.rest.len()].to_owned()
     }
 
-    /// Skips to the bracket that closes the one before, and returns the text between them.
+    /// Skips to the matching closing bracket and returns the enclosed text.
     fn skip_brackets(&mut self, close: char) -> Option<&str> {
         let open = if close == ')' { '(' } else { '{' };
         let (text, mut depth) = (self.rest, 1);
@@ -254,7 +256,7 @@ impl Reader<'_> {
     }
 }
 
-/// Reads the text between `${` and `}`: a name, or a name with a plain text in its place.
+/// Parses the text between `${` and `}`: a name, optionally with a literal default.
 fn in_braces(inside: &str) -> Part {
     let end = inside.find(|c| !is_of_name(c)).unwrap_or(inside.len());
     let (name, rest) = inside.split_at(end);

@@ -1,4 +1,4 @@
-//! Scripts as people have them, and the flags that a server gets from them.
+//! Tests which flags a server gets from realistic scripts.
 
 use expect_test::{Expect, expect};
 use proptest::prelude::*;
@@ -31,7 +31,7 @@ fn snap_count(environment: &[(&str, &str)], scripts: &[(&str, &str)]) -> u32 {
     load(environment, scripts).expect("flags are valid").config.storage.snapshot_after_txns
 }
 
-/// The warnings of one script, and the count of transactions that it sets.
+/// Checks the warnings of one script and the `snapCount` that results.
 fn check(script: &str, expected: Expect) {
     let loaded = load(&[("JVMFLAGS", "-Dzookeeper.snapCount=5 -Xmx1g")], &[(JAVA_ENV, script)]);
     let loaded = loaded.expect("flags are valid");

@@ -1,9 +1,9 @@
-//! Every row of the table does what its disposition says, and the table is sound.
+//! Tests that every key behaves according to its disposition, and that the table is consistent.
 
 use super::*;
 use crate::keys::Key;
 
-/// A valid value that is neither the default nor what is accepted in silence.
+/// A valid value that is neither the default nor the value that is accepted silently.
 fn sample(key: &Key) -> String {
     let text = match key.kind {
         Kind::Text if key.name == "authProvider.*" => SASL_PROVIDER,
@@ -38,13 +38,13 @@ fn sample_name(key: &Key) -> String {
     key.name.replace('*', "4")
 }
 
-/// Whether a key only matters in an ensemble. `peerType` repeats what a line says.
+/// Whether a key matters only in an ensemble. `peerType` duplicates the role in a server line.
 fn is_of_ensembles(key: &Key) -> bool {
     let groups = keys::GROUPS.iter().filter(|group| group.title.starts_with("Ensemble"));
     groups.flat_map(|group| group.rows).any(|row| row == key)
 }
 
-/// The base on which samples are tried: with what some keys need in order to matter.
+/// The base file for testing a sample, including any other keys that the key needs to take effect.
 fn base(key: &Key, line: &str) -> Vec<u8> {
     let needs = match key.name {
         "quorate.cluster" | "quorate.join" | "quorate.leaseDriftPercent" => {
@@ -78,14 +78,14 @@ fn base(key: &Key, line: &str) -> Vec<u8> {
     format!("dataDir=/d\nclientPort=2181\n{needs}{line}\n").into_bytes()
 }
 
-/// The provider with a port.
+/// The metrics provider that opens a port.
 const PROMETHEUS: &str = "org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider";
-/// An ensemble in which the fifth server observes.
+/// An ensemble in which server 5 is an observer.
 const SERVERS: &str = "initLimit=10\nsyncLimit=5\nserver.1=a:1:2\nserver.2=b:1:2\n\
     server.3=c:1:2\nserver.5=e:1:2:observer\n";
 const MULTICAST: &str =
     "engine=totem\nquorate.totem.transport=udp\nquorate.totem.group=239.192.0.1:2889\n";
-/// The files that TLS needs, for clients and between servers.
+/// Prerequisite lines for the samples: the metrics provider and, below, the TLS stores.
 const METRICS: &str = "metricsProvider.className=\
     org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider\n";
 const METRICS_STORES: &str = "metricsProvider.className=\
@@ -105,7 +105,7 @@ const SASL_PROVIDER_LINE: &str =
     "authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider\n";
 const ENSEMBLE_PROVIDER: &str =
     "authProvider.1=org.apache.zookeeper.server.auth.EnsembleAuthenticationProvider\n";
-/// The keys that are tried elsewhere, for they need others or other files.
+/// Keys that are tested elsewhere, because they need other keys or files.
 const ELSEWHERE: [&str; 19] = [
     "security.auth_to_local",
     "kerberos.removeHostFromPrincipal",
@@ -133,7 +133,7 @@ fn load(text: &[u8]) -> Result<Loaded, Errors> {
     Sources::new().file("zoo.cfg", text).my_id(if observer { 5 } else { 1 }).config()
 }
 
-/// What the sample of a key adds to the warnings of its base, and the configuration.
+/// Returns the configuration with a key's sample value, and the warnings that the sample adds.
 fn try_sample(key: &Key, name: &str) -> Result<(Config, Vec<Warning>), Errors> {
     let line = properties::write_entry(name, &sample(key));
     let loaded = load(&base(key, &line))?;
@@ -177,7 +177,7 @@ fn ignored_keys_change_nothing_and_give_one_warning() {
         let Disposition::Ignored { reason, unless } = key.disposition else { continue };
         let name = sample_name(key);
         let value = match (key.kind, unless) {
-            // Its default is what is not built yet.
+            // The key's `true` value is the unimplemented one.
             (Kind::LenientBool, Some("false")) => "true".to_owned(),
             _ => sample(key),
         };

@@ -1,4 +1,4 @@
-//! Tests when lines make an ensemble, which settings it gets, and what is refused.
+//! Tests when server lines form an ensemble, which settings it gets, and what is refused.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -11,7 +11,7 @@ use super::*;
 const THREE: &str = "initLimit=10\nsyncLimit=5\n\
     server.1=a:2888:3888\nserver.2=b:2888:3888\nserver.3=c:2888:3888\n";
 
-/// What the lines make, with other files: `myid`, dynamic ones.
+/// Loads the lines together with other files, such as `myid` and dynamic files.
 fn load_with(lines: &str, files: &[(&str, &str)]) -> Result<Loaded, Errors> {
     let files: BTreeMap<PathBuf, Vec<u8>> =
         files.iter().map(|(name, text)| (PathBuf::from(name), text.as_bytes().to_vec())).collect();
@@ -384,7 +384,7 @@ fn dynamic_files_hold_the_servers() {
     assert_eq!(load(Some(next), &lines.replace("true", "false")).last_seen, None);
 
     let one = |text| [("/d/myid", "1"), (file, text)];
-    // One of four was removed since the key was set.
+    // One of four voters was removed after the key was set.
     check_with(
         &format!("{lines}engine=paxos\nquorate.paxos.writeQuorum=4\n"),
         &one(servers),

@@ -1,4 +1,4 @@
-//! Tests the settings of logins, whose users are in a JAAS file.
+//! Tests the SASL authentication settings, whose users are in a JAAS file.
 
 use std::path::Path;
 

@@ -1,5 +1,5 @@
-//! Tests files as people have them (`testdata/zoo-cfg`). What ZooKeeper accepts is accepted, with a
-//! warning wherever something is lost by that.
+//! Tests realistic files (`testdata/zoo-cfg`). A file that ZooKeeper accepts must be accepted, with
+//! a warning wherever a setting is lost.
 
 use std::path::PathBuf;
 
@@ -13,7 +13,7 @@ macro_rules! sample {
     };
 }
 
-/// The file with these others beside it.
+/// Loads the file, with `others` available as additional files.
 fn load(file: &[u8], others: &[(&str, &[u8])]) -> Result<Loaded, Errors> {
     let read = |path: &Path| {
         let found = others.iter().find(|(name, _)| Path::new(name) == path);

@@ -1,4 +1,4 @@
-//! Files, flags, arguments and server lines: what is accepted, and how errors read.
+//! Tests files, flags, arguments and server lines: what is accepted, and the text of errors.
 
 use super::*;
 

@@ -1,4 +1,4 @@
-//! TLS: which ports speak it, and what its keys need of each other.
+//! Tests which ports use TLS, and the dependencies between TLS keys.
 
 use super::*;
 use std::path::PathBuf;

@@ -1,4 +1,4 @@
-//! From the buffer to the disk: writing a batch, syncing it, and beginning the next segment.
+//! Writes buffered records to disk, syncs them, and rolls over to the next segment.
 
 use super::format::put_record;
 use super::header::HEADER_SIZE;
@@ -13,8 +13,8 @@ use crate::{Disk, DiskFile, Error};
 use std::path::Path;
 
 impl<D: Disk> Journal<D> {
-    /// Writes what is buffered in one piece, with a mark behind it if there is news of what is
-    /// durable.
+    /// Writes the buffer in a single call, followed by a mark if the durable position has advanced
+    /// since the last mark.
     pub(super) fn write_buffer(&mut self) -> Result<(), Error> {
         if self.buffer.is_empty() {
             return Ok(());
@@ -30,7 +30,7 @@ impl<D: Disk> Journal<D> {
         Ok(())
     }
 
-    /// Makes everything durable, also what a job beside the journal is about.
+    /// Makes everything durable, including records covered by a background sync in progress.
     pub(super) fn sync_all(&mut self) -> Result<(), Error> {
         self.write_buffer()?;
         let current = &mut self.current;
@@ -42,7 +42,7 @@ impl<D: Disk> Journal<D> {
         Ok(())
     }
 
-    /// Says in the stream, durably, that all before is durable.
+    /// Appends and syncs a mark that records the current durable position.
     pub(super) fn mark_durable(&mut self) -> Result<(), Error> {
         self.guarded(|journal| {
             journal.put_mark();
@@ -56,9 +56,10 @@ impl<D: Disk> Journal<D> {
         self.current.marked = durable;
     }
 
-    /// Ends the segment and begins the next. Whatever step a crash comes behind, either this one is
-    /// the last and durable to its end, or the next one is there with all that is kept. As long as
-    /// no further file can be opened, this one is gone on with: it may be longer than others.
+    /// Ends the current segment and starts the next. After a crash at any step, either the current
+    /// segment is the last and is durable to its end, or the next segment exists with all retained
+    /// state. While the open file limit prevents a new file, the current segment is extended beyond
+    /// its normal size.
     pub(super) fn roll(&mut self) -> Result<(), Error> {
         let blank = match self.ahead.begin_file() {
             Some(spare) => spare,
@@ -79,7 +80,8 @@ impl<D: Disk> Journal<D> {
         let Journal { disk, dir, identity, options, state, .. } = self;
         let next = begin_segment(disk, dir, (*identity, *options), state, start, blank)?;
         let mut ended = std::mem::replace(&mut self.current, next);
-        // Not synced: it need not be there, but where it is, a lost successor is found out.
+        // The successor record is optional and not synced. If it survives, it reveals a lost next
+        // segment.
         let mut bytes = Vec::new();
         let successor = Record::Successor { number: start.number };
         let seal = (ended.salt, ended.chain);
@@ -89,7 +91,7 @@ impl<D: Disk> Journal<D> {
     }
 }
 
-/// The next segment's file, with its space if there is so much.
+/// Creates the file for the next segment, preallocated as far as free space allows.
 pub(super) fn blank<D: Disk>(
     disk: &D,
     dir: &Path,
@@ -98,7 +100,7 @@ pub(super) fn blank<D: Disk>(
     make_spare(disk, dir.join(SPARE_NAME), options.segment_size, &[], false)
 }
 
-/// The position of a new segment in the stream, which its header names.
+/// The position of a new segment in the stream, as recorded in its header.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Start {
     pub(super) number: u64,
@@ -106,8 +108,8 @@ pub(super) struct Start {
     pub(super) previous_chain: u32,
 }
 
-/// Turns a blank file into a segment: writes its header and the records that repeat what is kept,
-/// makes them durable, and then gives the file its name.
+/// Turns a blank file into a segment: writes the header and the records that repeat the retained
+/// state, syncs them, and then renames the file to its segment name.
 pub(super) fn begin_segment<D: Disk>(
     disk: &D,
     dir: &Path,
@@ -120,7 +122,8 @@ pub(super) fn begin_segment<D: Disk>(
     let begin = bytes.len() as u64;
     let path = dir.join(segment_name(start.number));
     if let Err(error) = name_segment(disk, dir, &mut blank, &bytes, &path) {
-        // It may hold the space that was too little; a start removes it else.
+        // Free the file's space, in case the disk is full. If this fails, recovery removes the
+        // file.
         let _ = disk.remove(&blank.path);
         return Err(error);
     }
@@ -155,7 +158,8 @@ fn name_segment<D: Disk>(
     disk.sync_dir(dir).at(dir)
 }
 
-/// A segment's header and the records that repeat what is kept; its salt and the last checksum.
+/// Encodes a segment's header and the records that repeat the retained state. Also returns the salt
+/// and the last checksum.
 fn opening(identity: Identity, state: &State, start: Start) -> (Vec<u8>, u32, u32) {
     let mut records = Vec::new();
     repeat(&state.kept, |record| {
@@ -167,7 +171,8 @@ fn opening(identity: Identity, state: &State, start: Start) -> (Vec<u8>, u32, u3
     let header =
         SegmentHeader { identity, number, next, previous_end, previous_chain, repeated_end };
     let (header, salt) = header.encode();
-    // Sealed only now: what they are sealed with tells how long they are.
+    // Encode the records again with the real salt. The salt depends on the header, which includes
+    // their length.
     let (mut bytes, mut chain) = (header.to_vec(), salt);
     repeat(&state.kept, |record| {
         chain = put_record(&mut bytes, (salt, chain), record.kind(), |out| record.encode(out));
@@ -187,14 +192,14 @@ fn repeat(kept: &Kept, mut put: impl FnMut(&Record<'_>)) {
     }
 }
 
-/// Where a segment ends of which so many bytes were reserved: on a small disk sooner, so that
-/// compaction has something to remove there.
+/// The maximum size of a segment for which `reserved` bytes were preallocated. Segments are shorter
+/// on a small disk, so that compaction has something to remove.
 pub(super) fn size_max(options: Options, reserved: u64) -> u64 {
     options.segment_size.min(reserved.max(EXTENSION))
 }
 
-/// How long a segment may be at least, in bytes, and by how much longer before another is tried for
-/// again.
+/// The minimum size of a segment on a small disk, in bytes. Also how much a segment is extended
+/// before a rollover is retried.
 const EXTENSION: u64 = 1024 * 1024;
 /// Capacity that the buffer keeps between writes, in bytes.
 const BUFFER_SIZE_KEPT: usize = 1024 * 1024;

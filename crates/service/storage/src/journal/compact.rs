@@ -1,8 +1,8 @@
-//! Compaction: segments whose live entries a durable checkpoint covers are removed.
+//! Compaction: removes segments whose live entries are covered by a durable checkpoint.
 //!
-//! Oldest first, one at a time, each durably before the next: whatever a crash leaves is a journal.
-//! Every segment repeats what is kept at its beginning, so that none needs an earlier one but for
-//! its entries.
+//! Segments are removed oldest first, and each removal is durable before the next begins, so a
+//! crash always leaves a valid journal. Every segment starts with a copy of the retained state, so
+//! earlier segments are needed only for their entries.
 
 use super::recover::segment_name;
 use super::writer::Journal;
@@ -11,11 +11,11 @@ use crate::{Disk, DiskFile, Error};
 use base::Zxid;
 use std::path::{Path, PathBuf};
 
-/// How much of a removed file is given back at once, in bytes: a file system frees it in one
-/// transaction, for which syncs of other files wait.
+/// How many bytes of a removed file are freed at a time. The file system frees them in one
+/// transaction, which blocks syncs of other files.
 const PIECE_SIZE: u64 = 4 << 20;
 
-/// Segments that are to be removed. This can be done on any thread, and may take long.
+/// A pending removal of segments. It can run on any thread and may be slow.
 #[derive(Debug)]
 pub struct Removal<D> {
     disk: D,
@@ -26,10 +26,10 @@ pub struct Removal<D> {
 }
 
 impl<D: Disk> Removal<D> {
-    /// Removes them; returns how many were removed.
+    /// Removes the segments and returns how many were removed.
     ///
     /// # Errors
-    /// [`Error::Io`]. The result goes to [`Journal::end_removal`] in any case.
+    /// [`Error::Io`]. Pass the result to [`Journal::end_removal`] even on error.
     pub fn perform(self) -> Result<u64, Error> {
         for number in self.from..self.to {
             self.remove(&self.dir.join(segment_name(number)))?;
@@ -39,11 +39,12 @@ impl<D: Disk> Removal<D> {
 
     fn remove(&self, path: &Path) -> Result<(), Error> {
         let file = match self.disk.open_rw(path).at_opening(path) {
-            Err(error) if error.may_pass() => None, // it goes in one piece then
+            Err(error) if error.may_pass() => None, // then free it all at once
             other => Some(other?),
         };
         self.disk.remove(path).at(path)?;
-        // A later one must not be gone while this one is back, nor this one be back and cut.
+        // Sync first: after a crash this segment must not reappear truncated, or reappear while a
+        // later segment stays removed.
         self.disk.sync_dir(&self.dir).at(&self.dir)?;
         let Some(mut file) = file else { return Ok(()) };
         let mut len = file.len().at(path)?;
@@ -56,9 +57,9 @@ impl<D: Disk> Removal<D> {
 }
 
 impl<D: Disk> Journal<D> {
-    /// Gives up entries up to `covered` that the last checkpoint covers, as far as whole segments
-    /// hold nothing else; never one after either. Everything appended is made durable first. `None`
-    /// if there is nothing to remove, or a removal is under way.
+    /// Discards entries up to `covered` or the last checkpoint, whichever is lower, in whole
+    /// segments only. First makes all appended records durable. Returns `None` if there is nothing
+    /// to remove or a removal is in progress.
     ///
     /// # Errors
     /// [`Error::Io`], [`Error::Poisoned`].
@@ -81,10 +82,11 @@ impl<D: Disk> Journal<D> {
         Ok(Some(Removal { disk: self.disk.clone(), dir: self.dir.clone(), from, to }))
     }
 
-    /// Takes the result of a removal.
+    /// Completes a removal with its result.
     ///
     /// # Errors
-    /// What it says: the journal has ended. Nothing is lost, and the next start finds a journal.
+    /// The removal's error, which also poisons the journal. No data is lost, and the next start
+    /// finds a valid journal.
     pub fn end_removal(&mut self, result: Result<u64, Error>) -> Result<u64, Error> {
         self.is_removing = false;
         self.guarded(|_| result)

@@ -1,4 +1,4 @@
-//! Reading entries back, from any zxid on: for recovery, and for peers that lack them.
+//! Reads entries starting at any zxid, for recovery and for lagging peers.
 
 use super::format::PREFIX_SIZE;
 use super::recover::segment_name;
@@ -34,10 +34,10 @@ impl<'a, D: Disk> Entries<'a, D> {
         Entries { disk, dir, state, at: from, cursor: None }
     }
 
-    /// The next entry; `None` behind the last.
+    /// The next entry; `None` after the last.
     ///
     /// # Errors
-    /// [`Error::Io`]; [`Refusal::Corrupt`] if it is damaged by now.
+    /// [`Error::Io`]; [`Refusal::Corrupt`] if the entry has become corrupt on disk.
     pub fn next_entry(&mut self) -> Result<Option<(Zxid, &[u8])>, Error> {
         if self.at >= self.state.next {
             return Ok(None);
@@ -64,7 +64,8 @@ impl<'a, D: Disk> Entries<'a, D> {
 }
 
 impl<F: crate::DiskFile> Cursor<F> {
-    /// Goes to the entry with this zxid. Returns where its record begins, and its length in bytes.
+    /// Advances to the entry with this zxid. Returns the offset of its record and the entry's
+    /// length in bytes.
     fn find(&mut self, wanted: Zxid) -> Result<(u64, usize), Error> {
         loop {
             let offset = self.offset;
@@ -95,5 +96,5 @@ impl<F: crate::DiskFile> Cursor<F> {
     }
 }
 
-/// Where the bytes of an entry begin in its record: behind the frame and the zxid.
+/// The offset of an entry's bytes within its record, after the frame and the zxid.
 const ENTRY_AT: usize = PREFIX_SIZE + 8;

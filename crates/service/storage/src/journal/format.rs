@@ -1,14 +1,15 @@
-//! A record's frame: length, kind, chain and checksum before the payload, zeros behind it up to a
-//! multiple of eight.
+//! Record framing: length, kind, chain and checksum before the payload, and zero padding to a
+//! multiple of eight after it.
 //!
-//! The checksum (CRC-32C) begins with that of the segment's header and covers all of the frame but
-//! itself, so that a record of another segment, or of an earlier one under the same number, is
-//! none here. The chain is the checksum of the record before: one that is good by itself but
-//! belongs elsewhere (a write that was lost, or went astray) does not follow.
+//! The checksum (CRC-32C) is seeded with the checksum of the segment's header and covers the whole
+//! frame except the checksum field. A record from another segment, or from an earlier segment with
+//! the same number, is therefore invalid here. The chain field holds the previous record's
+//! checksum. It detects a record that is valid in itself but out of place, as after a lost or
+//! misdirected write.
 
 use crate::Damage;
 
-/// The frame of a record, which stands before its payload.
+/// The frame fields that precede a record's payload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Prefix {
     /// The payload's length in bytes.
@@ -19,10 +20,10 @@ pub(super) struct Prefix {
 }
 
 impl Prefix {
-    /// Reads it. `None` if there is nothing but zeros: the end of the records.
+    /// Parses a prefix. Returns `None` if it is all zeros, which marks the end of the records.
     ///
     /// # Errors
-    /// [`Damage::Length`], [`Damage::Malformed`] for bytes that must be zeros.
+    /// [`Damage::Length`]; [`Damage::Malformed`] if the reserved bytes are not zero.
     pub(super) fn parse(bytes: &[u8]) -> Result<Option<Prefix>, Damage> {
         if bytes.iter().all(|byte| *byte == 0) {
             return Ok(None);
@@ -39,13 +40,13 @@ impl Prefix {
         }
     }
 
-    /// How long the record is with its prefix and its zeros, in bytes.
+    /// The size of the record in bytes, including prefix and padding.
     pub(super) fn size(&self) -> u64 {
         PREFIX_SIZE as u64 + u64::from(self.len).next_multiple_of(ALIGNMENT)
     }
 }
 
-/// Appends a record whose payload `encode` appends to what it is given; gives its checksum.
+/// Appends a record whose payload is written by `encode`, and returns the record's checksum.
 ///
 /// # Panics
 /// If the payload is longer than [`super::RECORD_SIZE_MAX`].
@@ -86,6 +87,6 @@ pub(super) fn be64(bytes: &[u8]) -> u64 {
 
 /// length, kind, three zeros, chain, checksum.
 pub(super) const PREFIX_SIZE: usize = 16;
-/// Records begin at multiples of it.
+/// Records begin at multiples of this many bytes.
 pub(super) const ALIGNMENT: u64 = 8;
 const CHECKSUM_AT: usize = 12;

@@ -1,7 +1,8 @@
-//! A segment's first bytes: whose it is, which one, and what it follows.
+//! The segment header: the owning member, the segment number, and the link to the previous segment.
 //!
-//! A segment gets its name only when its header, and the records that repeat what is kept, are
-//! durable. So under its name a header is never torn: a bad one is damage.
+//! A file is renamed to its segment name only after its header and the records that repeat the
+//! retained state are durable. A segment's header is therefore never torn, and an invalid header
+//! means corruption.
 
 use super::Refusal;
 use super::format::{be32, be64};
@@ -12,7 +13,7 @@ use std::path::Path;
 /// The member that a journal belongs to. The files of another member are refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Identity {
-    /// The cluster: any 16 bytes that no other cluster has.
+    /// The cluster id: any 16 bytes that are unique to the cluster.
     pub cluster: [u8; 16],
     /// The member's id.
     pub member: NodeId,
@@ -23,21 +24,22 @@ pub struct Identity {
 pub struct SegmentHeader {
     /// The member that it belongs to.
     pub identity: Identity,
-    /// Its number; the first is 1, and none is left out.
+    /// The segment number. Numbers start at 1 and have no gaps.
     pub number: u64,
-    /// The zxid that the next entry was to get when the segment was begun.
+    /// The zxid of the next entry at the time the segment was started.
     pub next: Zxid,
-    /// Where the records of the segment before it end, in bytes; 0 if it is the first.
+    /// The end offset of the previous segment's records, in bytes; 0 in the first segment.
     pub previous_end: u64,
-    /// The checksum of the last record there.
+    /// The checksum of the previous segment's last record.
     pub previous_chain: u32,
-    /// The end of the records that repeat what earlier segments keep, in bytes. Everything up to
-    /// here was durable before the segment got its name.
+    /// The end offset of the records that repeat the retained state, in bytes. Everything before
+    /// this offset was durable before the segment got its name.
     pub repeated_end: u64,
 }
 
 impl SegmentHeader {
-    /// The bytes, and the checksum in them: what the segment's records are bound to.
+    /// Returns the encoded header and its checksum, which seeds the checksums of the segment's
+    /// records.
     pub(super) fn encode(&self) -> ([u8; HEADER_SIZE as usize], u32) {
         let mut bytes = [0; HEADER_SIZE as usize];
         bytes[..8].copy_from_slice(&MAGIC);
@@ -54,7 +56,7 @@ impl SegmentHeader {
         (bytes, checksum)
     }
 
-    /// Reads it; also gives the checksum.
+    /// Decodes a header and also returns its checksum.
     ///
     /// # Errors
     /// [`Refusal::Corrupt`], [`Refusal::Version`].
@@ -68,7 +70,8 @@ impl SegmentHeader {
         if bytes[..8] != MAGIC {
             return corrupt(Damage::Magic, 0);
         }
-        // The version comes before the checksum: a later one may have another header.
+        // Check the version before the checksum: a later version may have a different header
+        // layout.
         let version = be32(&bytes[8..12]);
         let stored = be32(&bytes[CHECKSUM_AT..CHECKSUM_AT + 4]);
         if version > FORMAT_VERSION && is_plausible(version) {
@@ -99,12 +102,12 @@ impl SegmentHeader {
     }
 }
 
-/// A flipped bit must not read as a later version: versions are counted in small steps.
+/// Versions are small numbers, so a large one is a flipped bit rather than a later version.
 fn is_plausible(version: u32) -> bool {
     version < 1 << 8
 }
 
-/// Over everything but itself.
+/// Computes the checksum of the header, excluding the checksum field.
 fn checksum(bytes: &[u8]) -> u32 {
     let first = crc32c::crc32c(&bytes[..CHECKSUM_AT]);
     crc32c::crc32c_append(first, &bytes[CHECKSUM_AT + 4..HEADER_SIZE as usize])
@@ -112,8 +115,8 @@ fn checksum(bytes: &[u8]) -> u32 {
 
 /// The bytes with which every segment begins.
 pub const MAGIC: [u8; 8] = *b"QUORATEJ";
-/// The version of the format that is written, and the last that is read.
+/// The format version that is written, and the newest that can be read.
 pub const FORMAT_VERSION: u32 = 1;
-/// The header's length in bytes: within one sector.
+/// The header's length in bytes. It fits in one sector.
 pub(super) const HEADER_SIZE: u64 = 80;
 const CHECKSUM_AT: usize = 12;

@@ -1,17 +1,17 @@
-//! Where entries are: runs of live entries with a point in every 64 KiB of a segment.
+//! A sparse index of entries: runs of live entries, with one index point per 64 KiB of a segment.
 //!
-//! Invariants: runs are in the order of zxids, without a gap between them and without overlap;
-//! each lies in one segment; what was truncated is in none.
+//! Invariants: runs are ordered by zxid, without gaps or overlaps; each run lies in one segment;
+//! truncated entries are in no run.
 
 use base::Zxid;
 
-/// Entries that follow each other in one segment, without a gap.
+/// Consecutive entries in one segment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Run {
     pub(super) segment: u64,
     pub(super) first: Zxid,
     pub(super) last: Zxid,
-    /// Positions of some of its entries, always of the first.
+    /// The positions of some of the run's entries, always including the first.
     points: Vec<Point>,
 }
 
@@ -31,7 +31,7 @@ pub(super) struct Index {
 }
 
 impl Index {
-    /// Adds the entry behind the last one.
+    /// Adds an entry after the last one.
     pub(super) fn push(&mut self, segment: u64, at: Zxid, offset: u64) {
         let point = Point { at, offset };
         match self.runs.last_mut().filter(|run| self.is_open && run.segment == segment) {
@@ -61,7 +61,7 @@ impl Index {
         self.is_open = false;
     }
 
-    /// Drops what is in segments before that one.
+    /// Drops the runs in all segments before `segment`.
     pub(super) fn forget_before(&mut self, segment: u64) {
         self.runs.retain(|run| run.segment >= segment);
     }
@@ -70,12 +70,12 @@ impl Index {
         self.runs.first().map(|run| run.first)
     }
 
-    /// The last entry in a segment; `None` if it holds none that is live.
+    /// The last live entry in a segment; `None` if it has none.
     pub(super) fn last_in(&self, segment: u64) -> Option<Zxid> {
         self.runs.iter().rev().find(|run| run.segment == segment).map(|run| run.last)
     }
 
-    /// The run of an entry, and a point at it or before it.
+    /// Returns the run that contains an entry, and the nearest point at or before the entry.
     pub(super) fn find(&self, at: Zxid) -> Option<(&Run, Point)> {
         let run = &self.runs[self.runs.partition_point(|run| run.last < at)..].first()?;
         let behind = run.points.partition_point(|point| point.at <= at);
@@ -83,5 +83,5 @@ impl Index {
     }
 }
 
-/// A point for at least so many bytes of a segment.
+/// The minimum distance between index points, in bytes.
 const POINT_STEP: u64 = 64 * 1024;

@@ -1,23 +1,24 @@
 //! The journal of the engines that do not write ZooKeeper's files, such as Raft.
 //!
-//! One stream of records keeps everything that an engine must not forget: entries of the order,
-//! truncations of them, registers (a term and a vote), texts, and what it knows of its last
-//! checkpoint. Nothing is overwritten: a later record replaces an earlier one. The stream is cut
-//! into segments:
+//! A single append-only stream of records holds all of an engine's persistent state: log entries,
+//! truncations, registers (such as a term and a vote), texts, and the metadata of its last
+//! checkpoint. Nothing is overwritten: a later record supersedes an earlier one. Registers, texts
+//! and the checkpoint together are the *retained state* ([`Kept`]). The stream is split into
+//! segments:
 //!
 //! ```text
-//! journal.7   header | what is kept | entry 41 | entry 42 | term = 3 | mark | entry 43 | ...
-//! journal.8   header | what is kept, term = 3 among it | entry 58 | ...
+//! journal.7   header | retained state | entry 41 | entry 42 | term = 3 | mark | entry 43 | ...
+//! journal.8   header | retained state, with term = 3 | entry 58 | ...
 //! ```
-//! Each segment begins with what is kept besides entries, so old segments can be removed when a
-//! snapshot holds their entries. `docs/internals/journal.md` has every field.
+//! Each segment begins with a copy of the retained state, so old segments can be removed once a
+//! snapshot covers their entries. `docs/internals/journal.md` describes every field.
 //!
-//! # What is guaranteed
-//! - A record that [`Journal::end_sync`] or [`Journal::commit`] has reported durable is there after
-//!   every crash, in its order. What is recovered is always a beginning of what was appended.
-//! - A tail that a crash has torn is cut and reported. Damage to what was durable is refused, with
-//!   the file, the position and what to do. *Marks* tell the two apart: each says up to where the
-//!   segment was durable when the mark was written.
+//! # Guarantees
+//! - A record that [`Journal::end_sync`] or [`Journal::commit`] has reported durable survives any
+//!   crash, in order. The recovered records are always a prefix of the appended records.
+//! - A tail torn by a crash is truncated and reported. Corruption of durable records is an error
+//!   that states the file, the offset and what to do. *Marks* distinguish the two cases: each mark
+//!   records the offset up to which the segment was durable when the mark was written.
 //! - After a failed write or sync nothing more is written.
 //!
 //! Memory holds one batch, a window of a file, and a sparse index.

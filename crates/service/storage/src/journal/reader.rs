@@ -1,11 +1,13 @@
-//! Reading a whole journal, without changing anything: what recovery and inspections begin with.
+//! Reads a whole journal without modifying it. This is the first step of recovery and of
+//! inspection.
 //!
-//! Where records end in the last segment is either its end, a torn tail or damage. It is damage if
-//! the position is before what was known to be durable: the records repeated at a segment's
-//! beginning, what a mark before or behind the position says, and every earlier segment up to where
-//! the next one says that it ends. Otherwise what follows was never acknowledged, with one
-//! exception that nothing on a disk can show: damage to the last batch that was synced, if nothing
-//! was written behind it. That reads as a torn tail, is cut and reported.
+//! The point where valid records stop is either the end of the journal, a torn tail, or corruption.
+//! It is corruption if the point lies within data known to have been durable: the repeated records
+//! at the start of a segment, anything covered by a mark before or after the point, and each
+//! earlier segment up to the end offset recorded in the next one. Otherwise the remaining bytes
+//! were never acknowledged. There is one exception, which cannot be detected on disk: corruption of
+//! the last synced batch, if nothing was written after it. That looks like a torn tail, and is
+//! truncated and reported.
 
 use super::header::{HEADER_SIZE, Identity, SegmentHeader};
 use super::recover::{Segment, list_segments};
@@ -27,7 +29,7 @@ pub struct Item<'a> {
     pub offset: u64,
     /// Its length with the frame, in bytes.
     pub size: u64,
-    /// Whether it stands at the beginning of a segment and repeats what earlier ones hold.
+    /// Whether the record is part of the retained state that is repeated at the start of a segment.
     pub is_repeated: bool,
     /// The record itself.
     pub record: Record<'a>,
@@ -40,7 +42,7 @@ pub struct Survey {
     pub segments: Vec<Segment>,
     /// The member that it belongs to; `None` if there is no journal.
     pub identity: Option<Identity>,
-    /// The rest of a write that a crash has torn, if there is one.
+    /// The remains of a write torn by a crash, if any.
     pub torn: Option<TornTail>,
     pub(super) state: State,
     pub(super) end: End,
@@ -84,10 +86,10 @@ impl Survey {
     }
 }
 
-/// Reads the journal in `dir`, and shows every record to `visit`, in order.
+/// Reads the journal in `dir` and passes every record to `visit`, in order.
 ///
 /// # Errors
-/// [`Refusal`], after everything before that position was shown; [`Error::Io`].
+/// [`Refusal`], after all records before the problem have been visited; [`Error::Io`].
 pub fn read_journal<D: Disk>(
     disk: &D,
     dir: &Path,
@@ -119,7 +121,8 @@ pub fn read_journal<D: Disk>(
     Ok(Survey { segments, identity, torn, state, end })
 }
 
-/// The headers of all segments, each checked against its name, its owner and the one before.
+/// Reads the headers of all segments, and checks each against its file name and the expected
+/// identity.
 fn headers<D: Disk>(
     disk: &D,
     segments: &[Segment],
@@ -142,7 +145,7 @@ fn headers<D: Disk>(
     Ok(headers)
 }
 
-/// One segment on its way through the fold.
+/// Replays one segment into the state.
 struct Pass<'a, F> {
     segment: &'a Segment,
     header: &'a SegmentHeader,
@@ -174,7 +177,7 @@ impl<F: DiskFile> Pass<'_, F> {
         }
     }
 
-    /// Reads the record at the present end. Returns the damage if there is none.
+    /// Reads the record at the current end. If there is no valid record, returns the reason.
     fn step(
         &mut self,
         end: &mut End,
@@ -219,8 +222,8 @@ impl<F: DiskFile> Pass<'_, F> {
         Ok(None)
     }
 
-    /// Decides what it means that the last segment has no further record: its end, a torn tail, or
-    /// damage.
+    /// Classifies the point where the last segment's records stop: a clean end, a torn tail, or
+    /// corruption.
     fn ended(&mut self, end: End, damage: Damage) -> Result<(End, Option<TornTail>), Error> {
         let behind = self.window.behind(end.offset)?;
         if end.offset < end.durable.max(behind.durable) {

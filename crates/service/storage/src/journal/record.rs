@@ -1,4 +1,4 @@
-//! What is kept: the payloads of the records and their limits.
+//! Record payloads and their limits.
 
 use super::format::be64;
 use base::Zxid;
@@ -6,39 +6,39 @@ use base::Zxid;
 /// One record of a journal. It borrows its bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Record<'a> {
-    /// An entry of the order, which follows the last one.
+    /// A log entry, which directly follows the previous entry.
     Entry {
-        /// Its zxid: the one after the last.
+        /// The entry's zxid: the successor of the previous entry's.
         at: Zxid,
-        /// The entry, with what the engine must know of it, such as its term. The journal does not
-        /// look into it.
+        /// The entry and the engine's metadata for it, such as its term. The bytes are opaque to
+        /// the journal.
         bytes: &'a [u8],
     },
-    /// Every entry after this zxid is void.
+    /// Discards every entry after this zxid.
     Truncate {
         /// The last entry that stays; not before the checkpoint.
         to: Zxid,
     },
-    /// A number under a name. It replaces the last one.
+    /// A named number. It replaces the previous value of that name.
     Register {
         /// The name, of 1 to [`NAME_SIZE_MAX`] bytes.
         name: &'a str,
         /// The number.
         value: i64,
     },
-    /// A text under a name. It replaces the last one; `None` removes it.
+    /// A named text. It replaces the previous text of that name; `None` removes it.
     Text {
         /// The name, of 1 to [`NAME_SIZE_MAX`] bytes.
         name: &'a str,
         /// The text, of at most [`TEXT_SIZE_MAX`] bytes.
         text: Option<&'a str>,
     },
-    /// A durable snapshot holds everything up to this zxid. If that is beyond the last entry, a
-    /// snapshot was received, and replaces all entries.
+    /// A durable snapshot covers everything up to this zxid. If the zxid is beyond the last entry,
+    /// the snapshot was received from a peer and replaces all entries.
     Checkpoint {
         /// The last zxid in the snapshot; never before that of an earlier checkpoint.
         at: Zxid,
-        /// What the engine notes about it, of at most [`STATE_SIZE_MAX`] bytes.
+        /// The engine's metadata for the snapshot, at most [`STATE_SIZE_MAX`] bytes.
         state: &'a [u8],
     },
     /// Written by the journal itself: this segment was durable up to here.
@@ -46,7 +46,7 @@ pub enum Record<'a> {
         /// A position in the segment, in bytes.
         durable: u64,
     },
-    /// Written by the journal itself behind the end of a segment: the next one exists, and is
+    /// Written by the journal itself after the end of a segment: the next segment exists and is
     /// durable.
     Successor {
         /// The number of the next segment.
@@ -54,17 +54,17 @@ pub enum Record<'a> {
     },
 }
 
-/// The last snapshot that the journal was told of.
+/// The last snapshot recorded in the journal.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Checkpoint {
-    /// The last zxid in it.
+    /// The last zxid in the snapshot.
     pub at: Zxid,
-    /// Bytes of the engine's choice, which it gets back with the checkpoint at the next start.
+    /// Opaque engine metadata, returned with the checkpoint at the next start.
     pub state: Vec<u8>,
 }
 
 impl Record<'_> {
-    /// The kind, as a word.
+    /// The name of the record's kind.
     #[must_use]
     pub fn name(&self) -> &'static str {
         match self {
@@ -127,7 +127,7 @@ impl Record<'_> {
 }
 
 impl<'a> Record<'a> {
-    /// Reads a payload; `None` if it is no record.
+    /// Decodes a payload; `None` if it is not a valid record.
     pub(super) fn decode(kind: u8, payload: &'a [u8]) -> Option<Record<'a>> {
         if kind == TEXT {
             return decode_text(payload);
@@ -149,7 +149,7 @@ impl<'a> Record<'a> {
         record.is_within_limits().then_some(record)
     }
 
-    /// Whether names, texts and states are as long as they may be, and positions possible.
+    /// Whether names, texts and states are within their size limits and zxids are in range.
     pub(super) fn is_within_limits(&self) -> bool {
         let is_name = |name: &str| (1..=NAME_SIZE_MAX).contains(&name.len());
         match self {
@@ -179,15 +179,16 @@ fn decode_text(payload: &[u8]) -> Option<Record<'_>> {
     record.is_within_limits().then_some(record)
 }
 
-/// The longest payload, in bytes: far above any request that a server takes.
+/// The maximum payload size in bytes, far above the largest request that a server accepts.
 pub const RECORD_SIZE_MAX: usize = 256 * 1024 * 1024;
 /// The longest name, in bytes.
 pub const NAME_SIZE_MAX: usize = 64;
-/// The longest text, in bytes: the configuration of a large ensemble is some KiB.
+/// The maximum text size in bytes. The configuration of a large ensemble has a few KiB.
 pub const TEXT_SIZE_MAX: usize = 1024 * 1024;
-/// The most that an engine may note about a checkpoint, in bytes.
+/// The maximum size of an engine's checkpoint metadata, in bytes.
 pub const STATE_SIZE_MAX: usize = 1024 * 1024;
-/// How many registers, and how many texts, there may be: every segment repeats them.
+/// The maximum number of registers, and of texts. They are limited because every segment repeats
+/// them.
 pub const NAMES_MAX: usize = 64;
 
 pub(super) const ENTRY: u8 = 1;

@@ -1,8 +1,10 @@
-//! Recovery: read all, cut what was torn, make durable what was read, go on behind it.
+//! Recovery: reads the whole journal, truncates a torn tail, makes the recovered records durable,
+//! and resumes appending after them.
 //!
-//! What was read may be known to others from now on. A process that died may have left it in the
-//! page cache alone, and after a failed sync the kernel takes for clean what the disk never got: so
-//! whatever no mark covers is written again, synced, and marked.
+//! Recovered records may be sent to peers from now on, so they must be durable. A crashed process
+//! may have left them only in the page cache, and after a failed sync the kernel treats pages as
+//! clean that never reached the disk. So all records not covered by a mark are rewritten, synced
+//! and marked.
 
 use super::batch::{Start, begin_segment, blank, size_max};
 use super::reader::{Survey, read_journal};
@@ -20,7 +22,7 @@ use std::path::{Path, PathBuf};
 pub struct Segment {
     /// The path of the file.
     pub path: PathBuf,
-    /// Its number, by its name.
+    /// The segment number, parsed from the file name.
     pub number: u64,
     /// Its length in bytes when it was listed, padding included.
     pub len: u64,
@@ -29,7 +31,7 @@ pub struct Segment {
 /// The segments of `dir`, oldest first. Other files are ignored.
 ///
 /// # Errors
-/// [`Refusal::Duplicate`], [`Refusal::Missing`] for a hole between two; [`Error::Io`].
+/// [`Refusal::Duplicate`]; [`Refusal::Missing`] for a gap in the numbers; [`Error::Io`].
 pub fn list_segments<D: Disk>(disk: &D, dir: &Path) -> Result<Vec<Segment>, Error> {
     let segment = |entry: crate::Entry| {
         let number = parse_name(&entry.name)?;
@@ -55,15 +57,15 @@ pub fn list_segments<D: Disk>(disk: &D, dir: &Path) -> Result<Vec<Segment>, Erro
 
 impl<D: Disk> Journal<D> {
     /// Recovers the journal in `dir`, which must exist, and opens it for appending. An empty
-    /// directory is a new journal: whether there may be one is for the caller to know, for a voter
-    /// that has lost its journal must not vote (see [`crate::is_database_lost`]).
+    /// directory starts a new journal. The caller must decide whether that is allowed, because a
+    /// voter that has lost its journal must not vote (see [`crate::is_database_lost`]).
     ///
     /// # Errors
-    /// [`Refusal`]: nothing was changed. [`Error::Io`]: to be tried again with the next start; what
-    /// is durable stays so.
+    /// After a [`Refusal`], nothing has been changed. After an [`Error::Io`], recovery can be
+    /// retried at the next start, and durable records remain durable.
     ///
     /// # Panics
-    /// If the options are impossible.
+    /// If the options are invalid.
     pub fn recover(
         disk: D,
         dir: impl Into<PathBuf>,
@@ -134,7 +136,8 @@ fn new_journal<D: Disk>(
     Ok(Recovered { journal, torn: None, is_new: true })
 }
 
-/// Cuts the last segment behind its last record, and makes it durable up to there.
+/// Truncates a torn tail from the last segment, and makes the segment durable up to its last
+/// record.
 fn settle<D: Disk>(
     disk: &D,
     dir: &Path,
@@ -145,7 +148,7 @@ fn settle<D: Disk>(
     let (path, end) = (&segment.path, &survey.end);
     let mut file = disk.open_rw(path).at(path)?;
     if survey.torn.is_some() {
-        // The cut is durable before anything is written behind it: what was torn never comes back.
+        // Sync the truncation before appending, so that the torn bytes can never reappear.
         file.set_len(end.offset).at(path)?;
         file.sync_data().at(path)?;
     }
@@ -176,13 +179,13 @@ pub(super) fn segment_name(number: u64) -> String {
 fn parse_name(name: &str) -> Option<u64> {
     let hex = name.strip_prefix(PREFIX)?;
     if !hex.bytes().all(|b| b.is_ascii_hexdigit()) {
-        return None; // the parser would take a sign
+        return None; // the parser would accept a sign
     }
     u64::from_str_radix(hex, 16).ok()
 }
 
 const PREFIX: &str = "journal.";
-/// The name of a segment that is not begun. It is no segment's name to any reader.
+/// The name of the spare file for the next segment. No reader treats it as a segment.
 pub(super) const SPARE_NAME: &str = "new-journal.tmp";
-/// The shortest that segments may be, in bytes: a page.
+/// The minimum segment size in bytes: one page.
 const SEGMENT_SIZE_MIN: u64 = 4096;

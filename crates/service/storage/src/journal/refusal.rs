@@ -1,4 +1,4 @@
-//! Why a journal is refused, by what the operator can do about it.
+//! Reasons to refuse a journal, classified by what the operator can do about them.
 
 use super::header::FORMAT_VERSION;
 use super::recover::segment_name;
@@ -6,10 +6,10 @@ use crate::Damage;
 use base::Zxid;
 use std::path::PathBuf;
 
-/// Why a journal is not recovered. Nothing was changed then.
+/// Why a journal cannot be recovered. The files are left unchanged.
 #[derive(Debug, thiserror::Error)]
 pub enum Refusal {
-    /// Damage that no crash of a writer can explain.
+    /// Corruption that a writer's crash cannot explain.
     #[error(
         "{}: {damage} at byte {offset}{}; recovery refuses to skip what may have been acknowledged: \
          restore the directory from a backup, or take this member out of its ensemble and let it \
@@ -18,31 +18,31 @@ pub enum Refusal {
     Corrupt {
         /// The segment.
         path: PathBuf,
-        /// Where the damage begins, in bytes.
+        /// The offset at which the corruption begins, in bytes.
         offset: u64,
-        /// The kind of the damage.
+        /// The kind of corruption.
         damage: Damage,
-        /// The zxid of the last good entry before it, if one is known.
+        /// The zxid of the last valid entry before the corruption, if known.
         after: Option<Zxid>,
     },
-    /// A later version has written it.
+    /// The format version is not supported.
     #[error(
         "{}: journal format {version}, this version knows {FORMAT_VERSION}: start the version that \
          wrote it, or a later one", path.display()
     )]
-    /// A later version of Quorate has written it.
+    /// A later version of Quorate wrote the segment.
     Version {
         /// The segment.
         path: PathBuf,
-        /// Its version.
+        /// The segment's format version.
         version: u32,
     },
-    /// Another member's.
+    /// The identity does not match.
     #[error(
         "{}: belongs to member {found} of another directory or cluster, this is member {expected}: \
          correct dataDir or myid, and never give a member the files of another", path.display()
     )]
-    /// It belongs to another member.
+    /// The segment belongs to another member or cluster.
     Foreign {
         /// The segment.
         path: PathBuf,
@@ -59,30 +59,30 @@ pub enum Refusal {
         /// The number in the header.
         number: u64,
     },
-    /// Two files have one number.
+    /// A segment number is ambiguous.
     #[error(
         "{} and {}: two segments of one number: move the one away that does not belong there",
         first.display(), second.display()
     )]
     /// Two files have the same number.
     Duplicate {
-        /// One of them.
+        /// The first file.
         first: PathBuf,
-        /// The other.
+        /// The second file.
         second: PathBuf,
     },
-    /// A segment is not there, and what it held is needed.
+    /// The journal is incomplete.
     #[error(
         "{}: missing ({why}); restore it, or take this member out of its ensemble and let it join \
          anew with an empty directory", dir.join(segment_name(*number)).display()
     )]
-    /// A segment is missing whose records are needed.
+    /// A segment whose records are needed is missing.
     Missing {
         /// The directory.
         dir: PathBuf,
         /// The number of the missing segment.
         number: u64,
-        /// How it is known that there was one.
+        /// The evidence that the segment existed.
         why: &'static str,
     },
 }
@@ -91,16 +91,16 @@ fn behind(entry: Option<Zxid>) -> String {
     entry.map_or_else(String::new, |at| format!(" (after entry {})", at.0))
 }
 
-/// The rest of a write that was not durable when the process or the machine ended. Recovery cuts
-/// it.
+/// The remains of a write that was not durable when the process or machine crashed. Recovery
+/// truncates them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TornTail {
     /// The segment: always the last one.
     pub path: PathBuf,
-    /// The position at which it was cut, in bytes.
+    /// The offset at which the segment was truncated, in bytes.
     pub offset: u64,
-    /// How many bytes were cut.
+    /// How many bytes were removed.
     pub bytes: u64,
-    /// The fault in the first of them.
+    /// What is wrong with the first invalid record.
     pub damage: Damage,
 }

@@ -1,23 +1,24 @@
-//! What a journal's records amount to: the same fold when they are appended and when they are read.
+//! The state that results from a journal's records. Appending and reading update it with the same
+//! code.
 
 use super::index::Index;
 use super::{Checkpoint, NAMES_MAX, Record};
 use base::Zxid;
 use std::collections::BTreeMap;
 
-/// An engine's numbers, texts and last checkpoint. They are kept when old segments are deleted:
-/// each new segment begins with them.
+/// The retained state: an engine's registers, texts and last checkpoint. It survives the removal of
+/// old segments, because each new segment begins with a copy.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Kept {
-    /// Numbers under their names.
+    /// The registers, by name.
     pub registers: BTreeMap<String, i64>,
-    /// Texts under their names.
+    /// The texts, by name.
     pub texts: BTreeMap<String, String>,
     /// The last checkpoint.
     pub checkpoint: Option<Checkpoint>,
 }
 
-/// The sum of all records so far.
+/// The result of applying all records so far.
 #[derive(Clone, Debug)]
 pub(super) struct State {
     pub(super) kept: Kept,
@@ -27,12 +28,12 @@ pub(super) struct State {
 }
 
 impl State {
-    /// Before the first record of a journal, or of the oldest segment that is left of one.
+    /// The state before the first record of a journal, or of its oldest remaining segment.
     pub(super) fn new(next: Zxid) -> State {
         State { kept: Kept::default(), index: Index::default(), next }
     }
 
-    /// Whether the record may come now.
+    /// Whether the record is valid in the current state.
     pub(super) fn accepts(&self, record: &Record<'_>) -> bool {
         let is_named = |has: bool, count: usize| has || count < NAMES_MAX;
         let Kept { registers, texts, .. } = &self.kept;
@@ -50,7 +51,7 @@ impl State {
         }
     }
 
-    /// Takes a record that is accepted, and begins at `offset` of `segment`.
+    /// Applies an accepted record, which begins at `offset` in `segment`.
     pub(super) fn apply(&mut self, record: &Record<'_>, segment: u64, offset: u64) {
         match record {
             Record::Entry { at, .. } => {
@@ -73,12 +74,12 @@ impl State {
         }
     }
 
-    /// The last zxid that the last checkpoint holds; zero without one.
+    /// The last zxid covered by the last checkpoint; zero if there is no checkpoint.
     pub(super) fn checkpoint_at(&self) -> Zxid {
         self.kept.checkpoint.as_ref().map_or(Zxid::ZERO, |checkpoint| checkpoint.at)
     }
 
-    /// The first entry that can be read; the next one if there is none.
+    /// The first readable entry, or the next zxid if there is none.
     pub(super) fn first(&self) -> Zxid {
         self.index.first().unwrap_or(self.next)
     }

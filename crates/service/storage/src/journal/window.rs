@@ -1,4 +1,5 @@
-//! A segment read through a window: one record at a time, each checked before it is looked at.
+//! Reads a segment through a buffered window, one record at a time, verifying each checksum before
+//! decoding.
 
 use super::format::{ALIGNMENT, PREFIX_SIZE, Prefix, be64, checksum};
 use super::header::HEADER_SIZE;
@@ -9,13 +10,13 @@ use crate::{Damage, Disk, DiskFile, Error};
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// An open segment, of which a part is in memory.
+/// An open segment, part of which is buffered in memory.
 #[derive(Debug)]
 pub(super) struct Window<F> {
     pub(super) path: PathBuf,
     file: F,
     pub(super) len: u64,
-    /// The checksum of the header, with which the checksums of all records begin.
+    /// The header's checksum, which seeds the checksums of all records.
     pub(super) salt: u32,
     buffer: Vec<u8>,
     /// The position of the buffer's first byte in the file.
@@ -27,7 +28,7 @@ pub(super) struct Window<F> {
 pub(super) enum Found<'a> {
     /// A whole record.
     Record { record: Record<'a>, prefix: Prefix },
-    /// A whole record with a good checksum, whose payload cannot be read.
+    /// A complete record with a valid checksum whose payload cannot be decoded.
     Meaningless,
     /// Zeros or the end of the file.
     End,
@@ -35,13 +36,13 @@ pub(super) enum Found<'a> {
     Damaged(Damage),
 }
 
-/// The bytes behind the last good record. They tell a torn write, which may be cut, from damage to
-/// records that were durable.
+/// A summary of the bytes after the last valid record. It distinguishes a torn write, which may be
+/// truncated, from corruption of durable records.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Behind {
-    /// Up to where the segment was durable, as the marks behind the point say; 0 if none does.
+    /// The highest durable offset recorded by a mark in these bytes; 0 if there is no mark.
     pub(super) durable: u64,
-    /// The end of what is not zero, in bytes; 0 if all is.
+    /// The offset after the last non-zero byte; 0 if all bytes are zero.
     pub(super) end: u64,
 }
 
@@ -49,7 +50,7 @@ impl<F: DiskFile> Window<F> {
     /// Opens a segment and reads its header.
     ///
     /// # Errors
-    /// [`Error::Io`]; what [`SegmentHeader::decode`] says.
+    /// [`Error::Io`]; the errors of [`SegmentHeader::decode`].
     pub(super) fn open<D: Disk<File = F>>(
         disk: &D,
         path: &Path,
@@ -64,7 +65,7 @@ impl<F: DiskFile> Window<F> {
         Ok((window, header))
     }
 
-    /// What is at `offset`, by itself: the chain is for the caller to check.
+    /// Reads the record at `offset`. The caller must check the chain.
     ///
     /// # Errors
     /// [`Error::Io`].
@@ -82,7 +83,7 @@ impl<F: DiskFile> Window<F> {
         if prefix.size() > left {
             return Ok(Found::Damaged(Damage::Length));
         }
-        // No more than the file has: what the length says is not believed before.
+        // The untrusted length was checked against the file size above, which bounds this read.
         let bytes = self.fill(offset, prefix.size() as usize)?;
         if checksum(salt, bytes) != prefix.checksum {
             return Ok(Found::Damaged(Damage::Checksum));
@@ -94,7 +95,7 @@ impl<F: DiskFile> Window<F> {
         })
     }
 
-    /// Looks through everything from `offset` on.
+    /// Scans from `offset` to the end of the file for marks and non-zero bytes.
     ///
     /// # Errors
     /// [`Error::Io`].
@@ -115,13 +116,13 @@ impl<F: DiskFile> Window<F> {
             if size < WINDOW_SIZE {
                 break;
             }
-            // A mark may lie across the border of two windows.
+            // A mark may straddle two windows.
             at += (size - MARK_SIZE + ALIGNMENT as usize) as u64;
         }
         Ok(behind)
     }
 
-    /// Bytes of the file, of which there must be as many.
+    /// Returns `size` bytes at `offset`. The range must lie within the file.
     ///
     /// # Errors
     /// [`Error::Io`].
@@ -150,7 +151,7 @@ impl<F: DiskFile> Window<F> {
     }
 }
 
-/// What a mark says, if there is one in these bytes.
+/// Returns the durable offset if these bytes are a valid mark.
 fn mark(salt: u32, bytes: &[u8]) -> Option<u64> {
     let is_one = bytes[..5] == [0, 0, 0, 8, MARK];
     let prefix = if is_one { Prefix::parse(&bytes[..PREFIX_SIZE]).ok()?? } else { return None };
@@ -162,8 +163,8 @@ const MARK_SIZE: usize = PREFIX_SIZE + 8;
 /// How much is read at a time, in bytes; a multiple of the alignment.
 const WINDOW_SIZE: usize = 256 * 1024;
 
-/// Where the last byte is that is not zero. Most of a segment is zeros: they are passed by in
-/// blocks, each with one comparison.
+/// Finds the last non-zero byte. Most of a segment is zeros, so they are skipped in blocks, with
+/// one comparison per block.
 fn last_written(bytes: &[u8]) -> Option<usize> {
     let mut blocks = bytes.chunks(ZEROS.len()).enumerate().rev();
     let (number, block) = blocks.find(|(_, block)| **block != ZEROS[..block.len()])?;

@@ -1,9 +1,9 @@
-//! Appending: records gather in one buffer, one write takes them to the segment, one sync claims
-//! them, inline or beside the journal.
+//! Appending: records accumulate in one buffer, which is written to the segment in one call and
+//! made durable by one sync, either inline or in the background.
 //!
-//! Invariants: nothing counts as durable before a sync that was begun after it was written has
-//! ended well; a segment is durable to its end before the next one has its name; after an error
-//! nothing more is written, for ever.
+//! Invariants: a record is durable only once a sync that started after the record was written has
+//! succeeded; a segment is durable to its end before the next segment gets its name; after an error
+//! nothing more is ever written.
 
 use super::format::{ALIGNMENT, PREFIX_SIZE, put_record};
 use super::recover::SPARE_NAME;
@@ -18,11 +18,11 @@ use std::path::PathBuf;
 /// The settings of a journal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Options {
-    /// The length of a segment in bytes. All of it is reserved when the segment is begun, if the
-    /// disk has the space; a longer record gets a segment of its own.
+    /// The size of a segment in bytes. A new segment is fully preallocated if the disk has the
+    /// space. A longer record gets a segment of its own.
     ///
-    /// Only whole segments are removed. So with large ones more stays on the disk than is needed;
-    /// with small ones a new file, which costs several syncs, is begun more often.
+    /// Only whole segments are removed. Large segments therefore keep more data on disk than
+    /// needed, while small segments need new files more often, at a cost of several syncs each.
     pub segment_size: u64,
 }
 
@@ -37,7 +37,7 @@ impl Default for Options {
 pub struct Recovered<D: Disk> {
     /// The journal, ready for appending.
     pub journal: Journal<D>,
-    /// What was cut from its end. To be logged.
+    /// The tail that was truncated, if any. The caller should log it.
     pub torn: Option<TornTail>,
     /// Whether the directory was empty, and a new journal was begun.
     pub is_new: bool,
@@ -66,7 +66,7 @@ pub struct Journal<D: Disk> {
     pub(super) ahead: Preparations<D::File>,
     /// The last record that was appended.
     pub(super) appended: Lsn,
-    /// The last record that the sync under way makes durable, if one runs beside the journal.
+    /// The last record covered by the background sync in progress, if any.
     pub(super) syncing: Option<Lsn>,
     /// The last record that is durable.
     pub(super) durable: Lsn,
@@ -79,34 +79,33 @@ pub struct Journal<D: Disk> {
 pub(super) struct Current<F> {
     pub(super) number: u64,
     pub(super) file: F,
-    /// Another handle of the file, for syncs that run beside the journal. It is away while one
-    /// does.
+    /// A second handle to the file, for background syncs. A running sync job holds it.
     pub(super) beside: Option<F>,
     pub(super) path: PathBuf,
     /// The position in the file at which the buffer will be written.
     pub(super) position: u64,
-    /// If the segment would become longer than this, another one is begun, in bytes.
+    /// The size in bytes beyond which the journal rolls over to a new segment.
     pub(super) size_max: u64,
     /// Everything before this position is durable.
     pub(super) synced: u64,
-    /// The position that the last mark names: everything before it was durable then.
+    /// The durable position recorded by the last mark.
     pub(super) marked: u64,
-    /// The end of the records that repeat what earlier segments keep.
+    /// The end of the records that repeat the retained state.
     pub(super) begin: u64,
     pub(super) salt: u32,
     pub(super) chain: u32,
 }
 
 impl<D: Disk> Journal<D> {
-    /// Adds a record. It is durable when [`Journal::durable`] has reached `lsn`.
+    /// Appends a record. It is durable once [`Journal::durable`] has reached `lsn`.
     ///
     /// # Errors
     /// [`Error::Io`] if a new segment or a large buffer could not be written; [`Error::Poisoned`].
     ///
     /// # Panics
-    /// If `lsn` is not after the last one, the record is not one that may come now (an entry that
-    /// does not follow the last, a truncation or a checkpoint before the checkpoint, one name too
-    /// many), or it is beyond a limit.
+    /// If `lsn` is not greater than the previous one, if the record exceeds a limit, or if it is
+    /// invalid in the current state: an entry that does not follow the last entry, a truncation or
+    /// checkpoint before the current checkpoint, or one name too many.
     pub fn append(&mut self, lsn: Lsn, record: &Record<'_>) -> Result<(), Error> {
         if self.failed {
             return Err(Error::Poisoned);
@@ -126,15 +125,15 @@ impl<D: Disk> Journal<D> {
         })
     }
 
-    /// Writes what was appended, and returns the job that makes it durable. The job is to be
-    /// performed beside the journal, and its result given to [`Journal::end_sync`]. `None` if
-    /// everything is durable already.
+    /// Writes the appended records and returns a job that syncs them. Run the job in the background
+    /// and pass its result to [`Journal::end_sync`]. Returns `None` if everything is already
+    /// durable.
     ///
     /// # Errors
     /// [`Error::Io`], [`Error::Poisoned`].
     ///
     /// # Panics
-    /// If a job is under way.
+    /// If a sync job is in progress.
     pub fn begin_sync(&mut self) -> Result<Option<SyncJob<D::File>>, Error> {
         assert!(self.syncing.is_none(), "one sync at a time");
         self.guarded(|journal| {
@@ -146,7 +145,7 @@ impl<D: Disk> Journal<D> {
             }
             let file = match current.beside.take().map_or_else(|| current.file.another(), Ok) {
                 Ok(file) => file,
-                // There are no more handles: the one that there is does it.
+                // Out of file descriptors: sync inline with the existing handle.
                 Err(_) => return journal.sync_all().map(|()| None),
             };
             journal.syncing = Some(journal.appended);
@@ -155,15 +154,16 @@ impl<D: Disk> Journal<D> {
         })
     }
 
-    /// Takes the result of the job. Everything up to the returned record is durable.
+    /// Completes a sync job with its result. All records up to the returned one are durable.
     ///
     /// # Errors
-    /// [`Error::Io`], [`Error::Poisoned`]: what was not durable before must count as lost.
+    /// [`Error::Io`], [`Error::Poisoned`]: records that were not yet durable must be considered
+    /// lost.
     pub fn end_sync(&mut self, done: SyncDone<D::File>) -> Result<Lsn, Error> {
         let (file, path, number, position, result) = done.into_parts();
         self.guarded(|journal| {
             result.at(&path)?;
-            // The segment may have ended meanwhile, which made all of it durable.
+            // The journal may have rolled over meanwhile, which made the whole segment durable.
             if journal.current.number == number {
                 journal.current.synced = journal.current.synced.max(position);
                 journal.current.beside = Some(file);
@@ -174,20 +174,21 @@ impl<D: Disk> Journal<D> {
         })
     }
 
-    /// Makes everything durable that was appended: one write and one sync.
+    /// Makes all appended records durable, with one write and one sync.
     ///
     /// # Errors
-    /// [`Error::Io`], [`Error::Poisoned`]: what was not durable before must count as lost.
+    /// [`Error::Io`], [`Error::Poisoned`]: records that were not yet durable must be considered
+    /// lost.
     ///
     /// # Panics
-    /// If a job is under way.
+    /// If a sync job is in progress.
     pub fn commit(&mut self) -> Result<Lsn, Error> {
         assert!(self.syncing.is_none(), "the sync under way ends first");
         self.guarded(Journal::sync_all)?;
         Ok(self.durable)
     }
 
-    /// As [`Journal::commit`], also beside a sync under way.
+    /// As [`Journal::commit`], but allowed while a sync job is in progress.
     ///
     /// # Errors
     /// As [`Journal::commit`].
@@ -195,25 +196,25 @@ impl<D: Disk> Journal<D> {
         self.guarded(Journal::sync_all)
     }
 
-    /// Ends the journal, because something else that it needs has failed.
+    /// Poisons the journal, for use when something that it depends on has failed.
     pub fn fail(&mut self) {
         self.failed = true;
     }
 
-    /// Makes everything durable and marks it so in the stream: damage in it can then never be taken
-    /// for a torn tail. Then removes the spare file. For a process that ends: nothing may be
-    /// appended any more.
+    /// Makes everything durable and writes a mark that says so, so that later corruption cannot be
+    /// mistaken for a torn tail. Then removes the spare file. Call this at shutdown; nothing may be
+    /// appended afterwards.
     ///
     /// # Errors
-    /// As [`Journal::commit`]; nothing is said of a journal that has failed before.
+    /// As [`Journal::commit`], except that an earlier failure of the journal is not reported again.
     pub fn close(&mut self) -> Result<(), Error> {
         let marked =
             if self.failed { Ok(()) } else { self.flush().and_then(|()| self.mark_durable()) };
         self.ahead.discard(&self.disk).and(marked)
     }
 
-    /// Live entries from `from` on, read from the disk; `None` if it is before
-    /// [`Journal::first`]. What is buffered is written first.
+    /// Reads live entries from disk, starting at `from`; `None` if `from` is before
+    /// [`Journal::first`]. Buffered records are written first.
     ///
     /// # Errors
     /// [`Error::Io`], [`Error::Poisoned`].
@@ -253,39 +254,39 @@ impl<D: Disk> Journal<D> {
         self.appended
     }
 
-    /// Size of the segment that is written, in bytes.
+    /// The size of the current segment, in bytes.
     #[must_use]
     pub fn file_size(&self) -> u64 {
         self.current.position
     }
 
-    /// Whether records wait for a sync, other than those that are being synced now.
+    /// Whether any records need a sync, excluding those covered by the sync in progress.
     #[must_use]
     pub fn is_dirty(&self) -> bool {
         self.appended > self.syncing.unwrap_or(self.durable)
     }
 
-    /// Whether a sync is under way beside the journal.
+    /// Whether a background sync is in progress.
     #[must_use]
     pub fn is_syncing(&self) -> bool {
         self.syncing.is_some()
     }
 
-    /// Whether an error has ended this journal.
+    /// Whether an error has poisoned this journal.
     #[must_use]
     pub fn has_failed(&self) -> bool {
         self.failed
     }
 
-    /// The numbers of the oldest segment and of the one that is written.
+    /// The numbers of the oldest and the current segment.
     #[must_use]
     pub fn segments(&self) -> (u64, u64) {
         (self.oldest, self.current.number)
     }
 
-    /// The next segment, if it should be prepared now. The plan is to be performed beside the
-    /// journal, and its result given to [`Journal::done_ahead`]. Otherwise the journal does it when
-    /// the segment is needed.
+    /// Returns a plan to preallocate the next segment, if that is due. Run the plan in the
+    /// background and pass its result to [`Journal::done_ahead`]. Otherwise the journal creates the
+    /// segment when it needs it.
     pub fn plan_ahead(&mut self) -> Option<AheadPlan> {
         if self.failed {
             return None;
@@ -293,12 +294,12 @@ impl<D: Disk> Journal<D> {
         self.ahead.plan_blank(&self.dir.join(SPARE_NAME), self.options.segment_size)
     }
 
-    /// Takes the result of a plan. If it has failed, that costs only time.
+    /// Completes a plan with its result. A failed plan only costs time.
     pub fn done_ahead(&mut self, result: Result<Ahead<D::File>, Error>) {
         self.ahead.done_blank(result);
     }
 
-    /// Runs a step. If it fails, the journal has ended.
+    /// Runs a step, and poisons the journal if the step fails.
     pub(super) fn guarded<T>(
         &mut self,
         step: impl FnOnce(&mut Journal<D>) -> Result<T, Error>,
@@ -331,7 +332,7 @@ impl<D: Disk> Journal<D> {
     }
 }
 
-/// Room for a last mark and the record of the successor, in bytes.
+/// The space for a final mark and the successor record, in bytes.
 const END_SIZE: u64 = 2 * (PREFIX_SIZE as u64 + 8);
 /// A buffer of this many bytes is written before it grows further.
 const BUFFER_SIZE_MAX: usize = 4 * 1024 * 1024;

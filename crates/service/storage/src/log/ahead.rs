@@ -1,15 +1,17 @@
-//! Work ahead of the log: space that is found before a record needs it, on a thread of the host.
+//! Background preallocation: reserves disk space on one of the host's threads before a record needs
+//! it.
 //!
-//! Reserving 64 MiB and making it durable takes long enough for clients to notice, so it is not
-//! done between two records. [`TxnLog::plan_ahead`] says what is wanted, [`AheadPlan::perform`]
-//! does it beside the log, [`TxnLog::done_ahead`] takes what came of it. A host that does not ask
-//! loses nothing but time: the log then does it itself.
+//! Reserving and syncing 64 MiB takes long enough for clients to notice, so it is kept off the
+//! write path. [`TxnLog::plan_ahead`] returns the work that is due, [`AheadPlan::perform`] runs it
+//! in the background, and [`TxnLog::done_ahead`] takes the result. This is optional: if the host
+//! does not do it, the log preallocates inline, which only costs time.
 //!
-//! Two things are done ahead. A *spare* is the next file with its header and its space, durable,
-//! under a name that is no log's to any reader; when its first record is known it is renamed, and
-//! the new name made durable, before that record is written. *Growth* is space for the file that is
-//! being written; the records in it are made durable by the log as ever. A disk that cannot grow a
-//! file beside its writer has the writer do it: lengths are never set by two.
+//! There are two kinds of work. A *spare* is the next log file, with its header and space already
+//! durable, under a temporary name that no reader treats as a log. Once its first record is known,
+//! the spare is renamed and the directory synced before that record is written. *Growth* reserves
+//! more space for the current file; the log syncs the records in it as usual. If the disk cannot
+//! grow a file concurrently with its writer, the writer does it, so that two threads never set the
+//! length.
 
 use super::current::Lifetime;
 use super::writer::{TxnLog, header};
@@ -21,7 +23,7 @@ use crate::{Disk, DiskFile, Error};
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// Something that can be done in advance, beside the log.
+/// Preallocation work to run in the background.
 #[derive(Clone, Debug)]
 pub struct AheadPlan(Kind);
 
@@ -38,7 +40,7 @@ pub struct Ahead<F>(Done<F>);
 #[derive(Debug)]
 enum Done<F> {
     Spare(Spare<F>),
-    /// By nothing on a disk that grows no file beside its writer.
+    /// `from` equals `to` if the disk cannot grow a file concurrently with its writer.
     Growth {
         serial: u64,
         from: u64,
@@ -46,21 +48,21 @@ enum Done<F> {
     },
 }
 
-/// The next file, which does not have the name of a log yet.
+/// The next file, still under its temporary name.
 #[derive(Debug)]
 pub(crate) struct Spare<F> {
     pub(crate) file: F,
     pub(crate) path: PathBuf,
-    /// Its length, all of it reserved: less than was wanted if the disk is small.
+    /// The file's length, all of it reserved. On a small disk it is less than requested.
     pub(crate) size: u64,
 }
 
-/// The work that was done in advance for a log, so that a write need not wait for it.
+/// The preallocation state of a log.
 #[derive(Debug)]
 pub(crate) struct Preparations<F> {
     spare: Option<Spare<F>>,
     is_under_way: bool,
-    /// Whether a plan has failed. Nothing more is tried before the next file.
+    /// Whether a plan has failed. No further plan is made until the next file is started.
     gave_up: bool,
 }
 
@@ -71,23 +73,23 @@ impl<F> Default for Preparations<F> {
 }
 
 impl<F> Preparations<F> {
-    /// Takes the spare for a file that is begun now.
+    /// Takes the spare, if any, for the file that is being started.
     pub(crate) fn begin_file(&mut self) -> Option<Spare<F>> {
         self.gave_up = false;
         self.spare.take()
     }
 
-    /// Takes back the spare that could not be begun.
+    /// Puts back a spare that could not be used yet.
     pub(crate) fn put_back(&mut self, spare: Spare<F>) {
         self.spare = Some(spare);
     }
 
-    /// Whether a plan is under way.
+    /// Whether a plan is in progress.
     pub(super) fn is_under_way(&self) -> bool {
         self.is_under_way
     }
 
-    /// A plan for the next file of a journal, which has no header before it is begun.
+    /// Plans the next file of a journal, which gets its header only when it is started.
     pub(crate) fn plan_blank(&mut self, path: &Path, size: u64) -> Option<AheadPlan> {
         if self.spare.is_some() || self.is_under_way || self.gave_up {
             return None;
@@ -97,7 +99,7 @@ impl<F> Preparations<F> {
         Some(AheadPlan(Kind::Spare { path, size, header, force_sync: true }))
     }
 
-    /// Takes what came of it.
+    /// Completes a journal's plan with its result.
     pub(crate) fn done_blank(&mut self, result: Result<Ahead<F>, Error>) {
         self.is_under_way = false;
         match result {
@@ -106,7 +108,7 @@ impl<F> Preparations<F> {
         }
     }
 
-    /// Removes the spare, and has none made any more.
+    /// Removes the spare and stops further plans.
     pub(crate) fn discard<D: Disk<File = F>>(&mut self, disk: &D) -> Result<(), Error> {
         self.gave_up = true;
         match self.spare.take() {
@@ -117,10 +119,10 @@ impl<F> Preparations<F> {
 }
 
 impl AheadPlan {
-    /// Does it. May be called on any thread, and may take long.
+    /// Runs the plan. This may be called on any thread and may be slow.
     ///
     /// # Errors
-    /// [`Error::Io`]. The result goes to [`TxnLog::done_ahead`] in any case.
+    /// [`Error::Io`]. Pass the result to [`TxnLog::done_ahead`] even on error.
     pub fn perform<D: Disk>(&self, disk: &D) -> Result<Ahead<D::File>, Error> {
         match &self.0 {
             Kind::Spare { path, size, header, force_sync } => {
@@ -134,12 +136,12 @@ impl AheadPlan {
                     return Err(io::Error::from(io::ErrorKind::StorageFull)).at(path);
                 }
                 while size < to {
-                    // The file is locked during a step, and its writer waits.
+                    // Each step locks the file and blocks its writer.
                     let next = (size + GROWTH_STEP).min(to);
                     match lifetime.during(|| file.grow(size, next)) {
                         Some(Err(error)) if error.kind() == io::ErrorKind::Unsupported => break,
                         Some(grown) => grown.at(path)?,
-                        None => break, // it has ended
+                        None => break, // the file was closed
                     }
                     size = next;
                 }
@@ -149,8 +151,8 @@ impl AheadPlan {
     }
 }
 
-/// A file with its header and its space, under a name that is no log's: who finds a log finds its
-/// header.
+/// Creates a file with its header and reserved space under a temporary name, so that a reader never
+/// finds a log without a header.
 pub(crate) fn make_spare<D: Disk>(
     disk: &D,
     path: PathBuf,
@@ -171,7 +173,8 @@ pub(crate) fn make_spare<D: Disk>(
     match make() {
         Ok((file, size)) => Ok(Spare { file, path, size }),
         Err(error) => {
-            // It may hold the space that was too little; a start removes it else.
+            // Free the file's space, in case the disk is full. If this fails, recovery removes the
+            // file.
             let _ = disk.remove(&path);
             Err(error)
         }
@@ -179,8 +182,9 @@ pub(crate) fn make_spare<D: Disk>(
 }
 
 impl<D: Disk> TxnLog<D> {
-    /// What is wanted ahead now: to be performed, and answered with [`TxnLog::done_ahead`]. Nothing
-    /// while a plan is under way, without preallocation, or once the log has failed.
+    /// Returns the preallocation work that is due. Run it and pass the result to
+    /// [`TxnLog::done_ahead`]. Returns `None` while a plan is in progress, if preallocation is
+    /// disabled, or once the log has failed.
     pub fn plan_ahead(&mut self) -> Option<AheadPlan> {
         let step = self.options.preallocation;
         let ahead = &self.ahead;
@@ -214,14 +218,14 @@ impl<D: Disk> TxnLog<D> {
         Some(Kind::Spare { path, size, header, force_sync })
     }
 
-    /// Takes what came of a plan. A failure costs only time: whatever was wanted is then done when
-    /// it is needed.
+    /// Completes a plan with its result. A failure only costs time: the log then does the work
+    /// inline when it is needed.
     pub fn done_ahead(&mut self, result: Result<Ahead<D::File>, Error>) {
         self.ahead.is_under_way = false;
         match result {
             Ok(Ahead(Done::Spare(spare))) => self.ahead.spare = Some(spare),
             Ok(Ahead(Done::Growth { serial, from, to })) => {
-                // Another file may have been begun meanwhile.
+                // The log may have rolled over meanwhile.
                 if let Some(current) = self.current.as_mut().filter(|file| file.serial == serial) {
                     current.reserved = current.reserved.max(to);
                     self.ahead.gave_up = from == to;
@@ -231,8 +235,9 @@ impl<D: Disk> TxnLog<D> {
         }
     }
 
-    /// Whether the next write begins a file while one is being prepared, perhaps: to wait for that
-    /// takes no longer than to make another, and no space twice.
+    /// Whether the next write starts a new file while a plan, possibly for a spare, is in progress.
+    /// Waiting for the plan is then no slower than creating another file, and avoids reserving the
+    /// space twice.
     #[must_use]
     pub fn awaits_spare(&self) -> bool {
         self.current.is_none() && self.ahead.is_under_way()

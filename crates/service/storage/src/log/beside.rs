@@ -1,10 +1,9 @@
-//! Syncing beside the log: while one batch is made durable on a thread of the host, the next ones
-//! are appended.
+//! Background sync: one of the host's threads syncs a batch while the next batches are appended.
 //!
-//! [`TxnLog::begin_sync`] writes what has gathered and says what is to be synced,
-//! [`SyncJob::perform`] does it anywhere, [`TxnLog::end_sync`] takes what came of it. One job at a
-//! time. Invariant: nothing counts as durable before a sync that was begun after it was written has
-//! ended well; after one that did not, nothing is written any more.
+//! [`TxnLog::begin_sync`] writes the buffered records and returns a job, [`SyncJob::perform`] runs
+//! the job on any thread, and [`TxnLog::end_sync`] takes the result. Only one job runs at a time.
+//! Invariant: a record is durable only once a sync that started after the record was written has
+//! succeeded; after a failed sync nothing more is written.
 
 use super::current::Current;
 use super::writer::TxnLog;
@@ -14,19 +13,19 @@ use base::Zxid;
 use std::io;
 use std::path::PathBuf;
 
-/// A file whose last writes must be made durable.
+/// A pending sync of a file's latest writes.
 #[derive(Debug)]
 pub struct SyncJob<F> {
     file: F,
     written: Written,
 }
 
-/// How much was written when the job was made.
+/// How much had been written when the job was created.
 #[derive(Debug)]
 struct Written {
     path: PathBuf,
     serial: u64,
-    /// Everything in the file before this position.
+    /// The job covers everything before this position.
     position: u64,
     last: Option<Zxid>,
 }
@@ -40,7 +39,7 @@ pub struct SyncDone<F> {
 }
 
 impl<F> SyncJob<F> {
-    /// A job for what was written of another kind of file, up to `position`.
+    /// Creates a job for a file that is not a transaction log, covering writes up to `position`.
     pub(crate) fn of(file: F, path: PathBuf, serial: u64, position: u64) -> SyncJob<F> {
         SyncJob { file, written: Written { path, serial, position, last: None } }
     }
@@ -55,7 +54,7 @@ impl<F> SyncDone<F> {
 }
 
 impl<F: DiskFile> SyncJob<F> {
-    /// Does it. May be called on any thread, and may take long.
+    /// Runs the sync. This may be called on any thread and may be slow.
     #[must_use]
     pub fn perform(self) -> SyncDone<F> {
         let SyncJob { mut file, written } = self;
@@ -65,7 +64,8 @@ impl<F: DiskFile> SyncJob<F> {
 }
 
 impl<D: Disk> TxnLog<D> {
-    /// Writes what is buffered; gives the job that makes it durable, or `None` if it is already.
+    /// Writes the buffered records and returns a job that syncs them, or `None` if they are already
+    /// durable.
     ///
     /// # Errors
     /// [`Error::Io`], [`Error::Poisoned`].
@@ -84,7 +84,7 @@ impl<D: Disk> TxnLog<D> {
         };
         let file = match current.beside.take().map_or_else(|| current.file.another(), Ok) {
             Ok(file) => file,
-            // There are no more handles: the one that there is does it.
+            // Out of file descriptors: sync inline with the existing handle.
             Err(_) => return self.sync_current().map(|()| None),
         };
         let Current { path, serial, position, .. } = current;
@@ -92,15 +92,16 @@ impl<D: Disk> TxnLog<D> {
         Ok(Some(SyncJob { file, written }))
     }
 
-    /// Takes what came of the job. With a size limit it may also roll.
+    /// Completes a sync job with its result. If there is a size limit, the log may also roll over.
     ///
     /// # Errors
-    /// [`Error::Io`], [`Error::Poisoned`]: what was not durable before must count as lost.
+    /// [`Error::Io`], [`Error::Poisoned`]: records that were not yet durable must be considered
+    /// lost.
     pub fn end_sync(&mut self, done: SyncDone<D::File>) -> Result<(), Error> {
         let SyncDone { file, written, result } = done;
         self.guarded(|log| {
             result.at(&written.path)?;
-            // The file may have been rolled meanwhile, which made all of it durable, and cut.
+            // The log may have rolled over meanwhile, which synced and trimmed the whole file.
             let same = |file: &&mut Current<D::File>| file.serial == written.serial;
             if let Some(current) = log.current.as_mut().filter(same) {
                 current.synced = current.synced.max(written.position);

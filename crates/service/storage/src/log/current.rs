@@ -1,6 +1,6 @@
-//! The file that is being written: its room, its durable mark, and its end.
+//! The log file that is being written: its preallocated space, its durable mark, and closing it.
 //!
-//! Invariant: once a file has ended, nobody adds to it, neither records nor space.
+//! Invariant: once a file is closed, neither records nor space are added to it.
 
 use super::{HEADER_SIZE, MARK_OFFSET, padded_size};
 use crate::error::At;
@@ -12,18 +12,18 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 /// The file that is being written.
 #[derive(Debug)]
 pub(super) struct Current<F> {
-    /// The number of the file in this log. Its name is not enough: after a truncation it may come
-    /// again.
+    /// The file's serial number in this log. The name is not unique: it can be reused after a
+    /// truncation.
     pub(super) serial: u64,
     pub(super) file: F,
-    /// Another handle of the file, for syncs that run beside the log. It is away while one does.
+    /// A second handle to the file, for background syncs. A running sync job holds it.
     pub(super) beside: Option<F>,
     pub(super) path: PathBuf,
     /// The position in the file at which the buffer will be written.
     pub(super) position: u64,
-    /// Length with the padding that ZooKeeper would have given it.
+    /// The length that the file would have with ZooKeeper's padding.
     pub(super) allocated: u64,
-    /// Length with what was reserved, which is less if the disk is small.
+    /// The length actually reserved, which is less on a small disk.
     pub(super) reserved: u64,
     /// Everything before this position is durable.
     pub(super) synced: u64,
@@ -34,13 +34,14 @@ pub(super) struct Current<F> {
     pub(super) lifetime: Lifetime,
 }
 
-/// Whether the file is still being written. Its writer and the thread that adds space to it share
-/// this.
+/// Tracks whether the file is still open for writing. It is shared by the writer and the thread
+/// that grows the file.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Lifetime(Arc<Mutex<bool>>);
 
 impl Lifetime {
-    /// Runs a step that adds space, unless the file has ended; it does not end meanwhile.
+    /// Runs a step that grows the file, unless the file is closed. The file cannot be closed during
+    /// the step.
     pub(super) fn during<T>(&self, step: impl FnOnce() -> T) -> Option<T> {
         let has_ended = self.lock();
         if *has_ended { None } else { Some(step()) }
@@ -56,7 +57,7 @@ impl Lifetime {
 }
 
 impl<F: DiskFile> Current<F> {
-    /// A file that was begun as ZooKeeper's are: with a header, and `reserved` bytes long.
+    /// Wraps a new file that, like ZooKeeper's, starts with a header and is `reserved` bytes long.
     pub(super) fn begin(
         (serial, file, path): (u64, F, PathBuf),
         reserved: u64,
@@ -78,7 +79,7 @@ impl<F: DiskFile> Current<F> {
         }
     }
 
-    /// Extends the padding so that it goes beyond `end`, if there is space for it.
+    /// Extends the padding beyond `end`, as far as free space allows.
     pub(super) fn make_room<D>(&mut self, disk: &D, end: u64, step: u64) -> Result<(), Error>
     where
         D: Disk<File = F>,
@@ -96,20 +97,22 @@ impl<F: DiskFile> Current<F> {
         }
     }
 
-    /// Ends a synced file, and gives back the space behind its records. With `seals` all of it is
-    /// marked before, durably: no damage in it can be taken for a torn tail.
+    /// Closes a synced file and frees the space after its records. With `seals`, the durable mark
+    /// is first advanced to the end and synced, so that no corruption in the file can be mistaken
+    /// for a torn tail.
     pub(super) fn end(mut self, seals: bool) -> Result<(), Error> {
         if seals && self.mark < self.synced {
             self.file.write_at(MARK_OFFSET, &self.synced.to_be_bytes()).at(&self.path)?;
             self.file.sync_data().at(&self.path)?;
         }
         self.lifetime.end();
-        // Not synced, which takes some milliseconds: a start cuts what a crash has left.
+        // Not synced, which would take a few milliseconds. After a crash, recovery trims the
+        // padding.
         give_back(&mut self.file, &self.path, self.position)
     }
 
-    /// Renews the mark unless few records have been written since it was: it costs a second page
-    /// in the sync. An old mark is as true as a new one, only less sharp.
+    /// Advances the durable mark, unless only a few records were written since the last update: the
+    /// mark adds a second page to the sync. A stale mark is still correct, just less precise.
     pub(super) fn keep_mark(&mut self, records: u64) -> Result<(), Error> {
         self.unmarked += records;
         if self.unmarked > MARK_LAG_MAX && self.mark < self.synced {
@@ -121,5 +124,5 @@ impl<F: DiskFile> Current<F> {
     }
 }
 
-/// How many records may follow the durable mark while they come one by one.
+/// How many records may follow the durable mark when records arrive one at a time.
 const MARK_LAG_MAX: u64 = 8;

@@ -1,7 +1,7 @@
-//! A part of the log as values, for a member that others learn from.
+//! Reads a range of the log into memory, for a member that synchronizes learners.
 //!
-//! Nothing is given rather than too little: what is given is all that the log holds from a zxid
-//! on, without a gap. A log that was purged in the middle, or is damaged, gives nothing.
+//! The result is all or nothing: every record in the log from a given zxid on, without a gap. A log
+//! that is corrupt or was purged in the middle yields no records.
 //! Source: ZooKeeper's `FileTxnLog` and `LearnerHandler`.
 
 use super::reader::{LogReader, ReadOptions, Tail, is_gap};
@@ -12,13 +12,13 @@ use std::path::Path;
 /// A record of the log: its zxid and its payload.
 pub type LogEntry = (Zxid, Vec<u8>);
 
-/// All records of `dir` from the first on that is not before `from`, also of the file that is
-/// being written, each once. `None` if they are more than `size_max` bytes, or if it is not
-/// certain that they are all: the log must hold a record at or before `from`, or begin with the
-/// one behind `from` in the same epoch, and no gap may follow.
+/// Returns each record in `dir` at or after `from` exactly once, including those in the file that
+/// is being written. Returns `None` if they exceed `size_max` bytes or may be incomplete. To be
+/// complete, the log must have a record at or before `from`, or begin with the successor of `from`
+/// in the same epoch, and must have no gap after that.
 ///
 /// # Errors
-/// [`Error::Io`], and what is wrong with the records.
+/// [`Error::Io`], and the errors for invalid records.
 pub fn read_entries<D: Disk>(
     disk: &D,
     dir: &Path,
@@ -104,7 +104,7 @@ mod tests {
 
     #[test]
     fn a_gap_gives_nothing() {
-        // ZooKeeper 2418, 2846: a file in the middle was purged.
+        // ZOOKEEPER-2418, ZOOKEEPER-2846: a file in the middle was purged.
         let disk = disk();
         write_one_by_one(&disk, 1..=3);
         write_one_by_one(&disk, 4..=5);

@@ -3,10 +3,11 @@
 //! A file is a header of 16 bytes (magic, version, and the *durable mark*, see below), then records
 //! `checksum: long, length: int, payload, 'B'`, then zeros. The checksum is the payload's Adler-32.
 //!
-//! The durable mark is ours: ZooKeeper writes zero into that field (`dbid`) and never looks at
-//! it. We keep a position there up to which the file was known to be on the disk when the mark was
-//! written, so that recovery can tell sectors that a crash tore within the last batch from damage
-//! to what was acknowledged. A mark of zero, as in ZooKeeper's files, promises nothing.
+//! The durable mark is a Quorate extension. It uses the `dbid` field, which ZooKeeper sets to zero
+//! and never reads. The mark is the offset up to which the file was known to be durable when the
+//! mark was written. Recovery uses it to distinguish sectors of the last batch that a crash tore
+//! from corruption of acknowledged records. A mark of zero, as in ZooKeeper's files, guarantees
+//! nothing.
 
 mod ahead;
 mod beside;
@@ -36,16 +37,16 @@ pub use writer::{LogOptions, TxnLog, padded_size};
 use simd_adler32::Adler32;
 use std::sync::LazyLock;
 
-/// checksum and length, before the payload.
+/// The size of the checksum and length fields that precede the payload.
 const PREFIX_SIZE: usize = 12;
-/// Ends every record.
+/// The last byte of every record.
 const TRAILER: u8 = b'B';
 /// The offset of the durable mark, which is a part of the header.
 const MARK_OFFSET: u64 = 8;
-/// The offset of the first record, right behind the header.
+/// The offset of the first record, directly after the header.
 const HEADER_SIZE: u64 = wire::SnapshotHeader::SIZE as u64;
 
-/// The checksum that a record of this payload has in the file.
+/// The checksum stored in the file for a record with this payload.
 #[must_use]
 pub fn record_checksum(payload: &[u8]) -> u64 {
     adler32(payload)
@@ -53,7 +54,7 @@ pub fn record_checksum(payload: &[u8]) -> u64 {
 
 #[inline]
 fn adler32(bytes: &[u8]) -> u64 {
-    // A new one asks again which vector instructions the processor has.
+    // Creating a new instance would repeat the detection of the CPU's vector instructions.
     static EMPTY: LazyLock<Adler32> = LazyLock::new(Adler32::new);
     let mut sum = EMPTY.clone();
     sum.write(bytes);

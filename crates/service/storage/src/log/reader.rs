@@ -1,9 +1,9 @@
-//! Reading the records of a directory's logs in order, from a zxid on.
+//! Reads the records of a directory's logs in order, starting at a zxid.
 //!
-//! Which files are opened is ZooKeeper's rule: the last one named below the start, and all
-//! later ones. Where a file stops making sense this reader is stricter than ZooKeeper, which
-//! silently goes on with the next file after most kinds of damage and refuses any bad checksum:
-//! here a tail that a crash can have torn is cut and reported, and everything else is refused.
+//! Files are selected as in ZooKeeper: the last file whose name is below the start, and all later
+//! files. Invalid data is handled more strictly. ZooKeeper silently skips to the next file after
+//! most kinds of corruption, and fails on any bad checksum. Here a tail that a crash could have
+//! torn is truncated and reported, and everything else is an error.
 
 use super::scan::{Opened, Scan, Step};
 use super::settle::Visited;
@@ -18,20 +18,20 @@ use wire::TxnHeader;
 /// Whether a server may be writing the log at the same time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Tail {
-    /// No. What follows the last record of the last file is judged: it can be a torn tail or
-    /// damage.
+    /// No writer. Bytes after the last record of the last file are classified as a torn tail or
+    /// corruption.
     #[default]
     Closed,
-    /// Yes. Whatever is no record in the last file is simply its end.
+    /// A writer may be active. Any invalid bytes in the last file are treated as its end.
     Live,
 }
 
 /// How logs are read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReadOptions {
-    /// The longest payload that is accepted, in bytes: `jute.maxbuffer` and
-    /// `zookeeper.jute.maxbuffer.extrasize` together. It must not be lowered below what was written
-    /// before.
+    /// The largest accepted payload, in bytes: the sum of `jute.maxbuffer` and
+    /// `zookeeper.jute.maxbuffer.extrasize`. It must not be lowered below the size of existing
+    /// records.
     pub record_size_max: usize,
     /// Whether a server may be writing.
     pub tail: Tail,
@@ -45,41 +45,41 @@ impl Default for ReadOptions {
     }
 }
 
-/// Something unusual that does not stop the reading.
+/// An anomaly that does not stop reading.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Finding {
-    /// The last file ends in what a crash left of records that nobody was promised.
+    /// The last file ends in records that a crash tore and that were never acknowledged.
     TornTail {
         /// The file.
         path: PathBuf,
-        /// The end of its good part, in bytes.
+        /// The end of its valid records, in bytes.
         offset: u64,
-        /// The fault in the first bytes behind that.
+        /// What is wrong with the bytes that follow.
         damage: Damage,
-        /// The last good record.
+        /// The last valid record.
         after: Zxid,
     },
-    /// The same in an earlier file: the next file goes on where its good part ends.
+    /// An earlier file has a torn tail, and the next file continues from its last valid record.
     TornMiddle {
         /// The file.
         path: PathBuf,
-        /// The end of its good part, in bytes.
+        /// The end of its valid records, in bytes.
         offset: u64,
     },
-    /// The last file was begun and has no header: it can be removed.
+    /// The last file was created but has no header, so it can be removed.
     Unbegun(PathBuf),
-    /// A record that is not later than the one before it. It counts all the same.
+    /// A record's zxid is not greater than its predecessor's. The record is returned anyway.
     OutOfOrder {
-        /// The one before it.
+        /// The zxid of the preceding record.
         after: Zxid,
-        /// The record.
+        /// The zxid of the out-of-order record.
         zxid: Zxid,
     },
-    /// Transactions that are in no file.
+    /// Transactions are missing from the log.
     Gap {
-        /// The last one before the gap.
+        /// The last transaction before the gap.
         after: Zxid,
-        /// The first one after it.
+        /// The first transaction after the gap.
         next: Zxid,
     },
 }
@@ -95,7 +95,7 @@ pub struct LogRecord<'a> {
     pub path: &'a Path,
     /// The position of the record in the file, in bytes.
     pub offset: u64,
-    /// The position of the next one.
+    /// The position of the next record.
     pub end: u64,
 }
 
@@ -115,11 +115,11 @@ pub struct LogReader<D: Disk> {
     start: Zxid,
     files: VecDeque<LogFile>,
     current: Option<Scan<D::File>>,
-    /// The last record read, also of those before the start.
+    /// The last record read, including records before the start.
     last: Option<Zxid>,
-    /// The last of those before the start.
+    /// The last record before the start.
     skipped: Option<Zxid>,
-    /// An earlier file that ended badly: the next record must continue it.
+    /// An earlier file with a torn tail. The next record must continue from its last valid record.
     torn: Option<Torn>,
     findings: Vec<Finding>,
     visited: Vec<Visited>,
@@ -166,20 +166,21 @@ impl<D: Disk> LogReader<D> {
         })
     }
 
-    /// Size of all files that are not read to their end, padding included, in bytes.
+    /// The total size in bytes of the files not yet fully read, including padding.
     #[must_use]
     pub fn remaining_size(&self) -> u64 {
         let current = self.current.as_ref().map_or(0, |scan| scan.len);
         current + self.files.iter().map(|file| file.len).sum::<u64>()
     }
 
-    /// What was unusual so far. Of gaps and disorder the first [`FINDINGS_MAX`] are kept.
+    /// The anomalies found so far. Gaps and out-of-order records are kept only up to
+    /// [`FINDINGS_MAX`].
     #[must_use]
     pub fn findings(&self) -> &[Finding] {
         &self.findings
     }
 
-    /// The last record that was met before the start.
+    /// The last record read before the start.
     pub(crate) fn skipped(&self) -> Option<Zxid> {
         self.skipped
     }
@@ -231,7 +232,7 @@ impl<D: Disk> LogReader<D> {
         }
     }
 
-    /// False if there is no further file.
+    /// Opens the next file. Returns false if there is none.
     fn open_next(&mut self) -> Result<bool, Error> {
         let Some(LogFile { path, .. }) = self.files.pop_front() else { return Ok(false) };
         let damage = match Scan::open(&self.disk, path.clone(), self.options.record_size_max)? {
@@ -240,7 +241,8 @@ impl<D: Disk> LogReader<D> {
                 return Ok(true);
             }
             Opened::NoLog { all_zeros: true } | Opened::Short if self.files.is_empty() => {
-                // Its header is synced before its first record is written, so it holds none.
+                // A header is synced before the first record is written, so this file has no
+                // records.
                 self.note(Finding::Unbegun(path));
                 return Ok(false);
             }
@@ -250,7 +252,8 @@ impl<D: Disk> LogReader<D> {
         Err(Error::Corrupt { path, offset: 0, damage, after: self.last_or_zero() })
     }
 
-    /// Decides what a file's bad end is, and leaves the file if reading may go on.
+    /// Closes the current file and classifies its invalid tail. Returns an error if reading must
+    /// stop.
     fn judge(&mut self, damage: Damage) -> Result<(), Error> {
         let scan = self.leave().expect("it was just read");
         let (path, offset) = (scan.path.clone(), scan.position());
@@ -259,7 +262,7 @@ impl<D: Disk> LogReader<D> {
             return Ok(());
         }
         let after = self.last_or_zero();
-        // A good checksum over no transaction was never written by a crash.
+        // A crash never produces a valid checksum over an invalid transaction.
         let never_torn = damage == Damage::Malformed || scan.is_before_mark();
         if never_torn || (scan.mark == 0 && scan.has_record_behind()?) {
             return Err(Error::Corrupt { path, offset, damage, after });
@@ -272,8 +275,9 @@ impl<D: Disk> LogReader<D> {
         Ok(())
     }
 
-    /// A torn file with nothing but empty files behind it is the last one that counts. Ours was
-    /// never rolled, for then it would be marked to its end; its tail is cut like any other.
+    /// Reports a torn file that is followed only by empty files as a torn tail. If Quorate wrote
+    /// the file, it was never rolled, because rolling advances the mark to its end. Its tail is
+    /// truncated like any other.
     fn judge_torn_without_successor(&mut self) {
         if let Some(Torn { path, offset, damage }) = self.torn.take() {
             let after = self.last_or_zero();
@@ -320,7 +324,8 @@ impl<D: Disk> LogReader<D> {
         self.last.unwrap_or_default()
     }
 
-    /// What may come with every record is kept up to a limit; what needs a repair always.
+    /// Records a finding. Findings that can occur for every record are capped; those that need a
+    /// repair are always kept.
     fn note(&mut self, finding: Finding) {
         let may_repeat = matches!(finding, Finding::OutOfOrder { .. } | Finding::Gap { .. });
         if !may_repeat || self.findings.len() < FINDINGS_MAX {
@@ -329,8 +334,9 @@ impl<D: Disk> LogReader<D> {
     }
 }
 
-/// Whether transactions are missing between two: within an epoch none is left out, and every epoch
-/// begins with its first. What the end of an earlier epoch lacks cannot be seen.
+/// Whether transactions are missing between two zxids. Counters within an epoch are consecutive,
+/// and every epoch starts at its first. Transactions missing at the end of an earlier epoch cannot
+/// be detected.
 pub(super) fn is_gap(after: Zxid, next: Zxid) -> bool {
     if next.epoch() == after.epoch() {
         next.0 > after.0.saturating_add(1)
@@ -339,7 +345,7 @@ pub(super) fn is_gap(after: Zxid, next: Zxid) -> bool {
     }
 }
 
-/// The last record of the logs of `dir`, by reading the newest file that has any.
+/// Finds the last record in the logs of `dir` by reading the newest file that has records.
 ///
 /// # Errors
 /// As [`LogReader::next_record`].
@@ -362,5 +368,5 @@ pub fn last_logged<D: Disk>(
     Ok(None)
 }
 
-/// How many gaps and records out of order a reader keeps.
+/// The maximum number of gaps and out-of-order records that a reader keeps.
 pub const FINDINGS_MAX: usize = 1000;

@@ -1,7 +1,7 @@
-//! One log file, record by record, and what stops the reading of it.
+//! Reads one log file record by record, and reports why reading stopped.
 //!
-//! Reads go through a window of about a mebibyte. What a length field claims is compared with the
-//! file's size before the window grows to hold it.
+//! Reads go through a window of about one mebibyte. A length field is checked against the file size
+//! before the window grows to hold the record.
 
 use super::{HEADER_SIZE, PREFIX_SIZE, TRAILER, adler32};
 use crate::error::At;
@@ -16,8 +16,8 @@ use wire::{SnapshotHeader, TxnHeader};
 pub(super) struct Scan<F> {
     pub(super) file: F,
     pub(super) path: PathBuf,
-    /// The file's length when it was opened. What is appended later is not read, and padding that
-    /// is cut later still counts.
+    /// The file's length when it was opened. Data appended later is not read, and padding trimmed
+    /// later is still included.
     pub(super) len: u64,
     /// The durable mark; zero for none.
     pub(super) mark: u64,
@@ -26,29 +26,29 @@ pub(super) struct Scan<F> {
     window: Vec<u8>,
     /// The position of the window's first byte in the file.
     window_at: u64,
-    /// How many bytes of the window were read already.
+    /// How many bytes of the window have been consumed.
     done: usize,
 }
 
-/// The result of reading at the present position.
+/// The result of reading at the current position.
 #[derive(Debug)]
 pub(super) enum Step {
-    /// A good record, with its header and the position of its payload in the window.
+    /// A valid record, with its header and the position of its payload in the window.
     Record { header: TxnHeader, payload: Range<usize>, offset: u64 },
     /// The end of the file, or zeros.
     End,
-    /// Bytes that are no record.
+    /// Bytes that are not a valid record.
     Bad(Damage),
 }
 
-/// What a file is, by its first bytes.
+/// The classification of a file by its first bytes.
 #[derive(Debug)]
 pub(super) enum Opened<F> {
     /// A log.
     Log(Scan<F>),
     /// Too short for a header.
     Short,
-    /// Not a log's magic; whether there is anything but zeros.
+    /// The magic number is not that of a log. `all_zeros` is whether the file contains only zeros.
     NoLog { all_zeros: bool },
 }
 
@@ -77,7 +77,7 @@ impl<F: DiskFile> Scan<F> {
         let mut reader = Reader::new(&scan.window);
         match SnapshotHeader::decode(&mut reader) {
             Ok(header) if header.magic == SnapshotHeader::LOG_MAGIC => {
-                // Zero, and whatever other implementations may have put there, promise nothing.
+                // Zero, and other values that other implementations may write, guarantee nothing.
                 scan.mark = u64::try_from(header.dbid).unwrap_or(0);
                 scan.done = HEADER_SIZE as usize;
                 Ok(Opened::Log(scan))
@@ -86,19 +86,20 @@ impl<F: DiskFile> Scan<F> {
         }
     }
 
-    /// The file's offset of what comes next.
+    /// The file offset of the next unread byte.
     pub(super) fn position(&self) -> u64 {
         self.window_at + self.done as u64
     }
 
-    /// Whether the position is one that was durable once: then what is there is no torn write. A
-    /// file that ends before its mark was cut on purpose, by an implementation without marks.
+    /// Whether the current position was once durable, so that invalid data there cannot be a torn
+    /// write. A file that is shorter than its mark was truncated deliberately, by an implementation
+    /// without marks.
     pub(super) fn is_before_mark(&self) -> bool {
         self.position() < self.mark && self.mark <= self.len
     }
 
-    /// Goes on at the durable mark, where a record ends. False if there is none, or not in the
-    /// file.
+    /// Seeks to the durable mark, which is a record boundary. Returns false if there is no mark or
+    /// it lies outside the file.
     pub(super) fn skip_to_mark(&mut self) -> bool {
         let is_there = self.mark >= HEADER_SIZE && self.mark <= self.len;
         if is_there {
@@ -112,7 +113,7 @@ impl<F: DiskFile> Scan<F> {
         &self.window[range]
     }
 
-    /// Reads what comes next, and goes past it if it is a record.
+    /// Reads at the current position, and advances if there is a valid record.
     pub(super) fn step(&mut self) -> Result<Step, Error> {
         let offset = self.position();
         let left = self.len - offset;
@@ -155,7 +156,8 @@ impl<F: DiskFile> Scan<F> {
         Ok(Step::Record { header, payload, offset })
     }
 
-    /// A record above the limit is refused if it is one: then the limit is wrong, not the file.
+    /// Handles a length above the limit. If the record is otherwise valid, that is an error in the
+    /// limit, not corruption of the file.
     fn too_long(&self, offset: u64, checksum: u64, len: usize) -> Result<Step, Error> {
         let start = offset + PREFIX_SIZE as u64;
         let end = start + len as u64;
@@ -191,7 +193,7 @@ impl<F: DiskFile> Scan<F> {
         Ok(all_zeros)
     }
 
-    /// Calls `visit` with pieces of the range until it says false.
+    /// Calls `visit` with successive chunks of the range until it returns false.
     fn each_chunk(
         &self,
         start: u64,
@@ -211,7 +213,8 @@ impl<F: DiskFile> Scan<F> {
         Ok(())
     }
 
-    /// Makes the window hold `size` bytes from the position; the caller knows that the file does.
+    /// Fills the window with `size` bytes from the current position. The caller has checked that
+    /// the file is long enough.
     fn fill(&mut self, size: usize) -> Result<(), Error> {
         if self.window.len() - self.done >= size {
             return Ok(());
@@ -225,7 +228,8 @@ impl<F: DiskFile> Scan<F> {
         while have < left {
             let at = self.window_at + have as u64;
             match self.file.read_at(at, &mut self.window[have..]).at(&self.path)? {
-                // Its writer has ended it meanwhile: what was cut were zeros, as here.
+                // The writer closed and trimmed the file meanwhile. The removed bytes were zeros,
+                // like the rest of the window.
                 0 => break,
                 read => have += read,
             }
@@ -234,14 +238,14 @@ impl<F: DiskFile> Scan<F> {
     }
 }
 
-/// checksum and length.
+/// Parses a record's checksum and length.
 pub(super) fn parse_prefix(prefix: &[u8]) -> (u64, i32) {
     let mut reader = Reader::new(prefix);
     let checksum = reader.long().expect("the caller has 12 bytes") as u64;
     (checksum, reader.int().expect("the caller has 12 bytes"))
 }
 
-/// Size of a record in the file, by its payload's.
+/// The size in the file of a record with a payload of this size.
 pub(super) fn record_size(payload: usize) -> u64 {
     (PREFIX_SIZE + payload + 1) as u64
 }

@@ -1,9 +1,9 @@
-//! After a start: what was read may be known to others from now on, so it must be durable.
+//! Makes recovered records durable at startup, because they may be sent to peers from then on.
 //!
-//! A process that died without a power failure leaves its last writes in the page cache: they are
-//! read back, and may yet be lost. Worse, after a failed sync the kernel takes pages for clean that
-//! the disk never got, and a new sync would not write them. So what may not be durable is written
-//! again.
+//! A process crash without a power failure leaves the last writes in the page cache, where they can
+//! be read back and still be lost later. Worse, after a failed sync the kernel treats pages as
+//! clean that never reached the disk, and another sync would not write them. So all records that
+//! may not be durable are rewritten.
 
 use super::{HEADER_SIZE, MARK_OFFSET};
 use crate::error::At;
@@ -21,25 +21,26 @@ pub(crate) struct Visited {
 }
 
 impl Visited {
-    /// Whether there is no record in it.
+    /// Whether the file has no records.
     pub(crate) fn is_empty(&self) -> bool {
         self.end <= HEADER_SIZE
     }
 }
 
-/// Makes the records of `files`, in the order of reading, durable under their names.
+/// Makes the records and directory entries of `files` durable. `files` is in reading order.
 pub(crate) fn settle<D: Disk>(disk: &D, dir: &Path, files: &[Visited]) -> Result<(), Error> {
     let Some((last, earlier)) = files.split_last() else { return Ok(()) };
     for Visited { path, .. } in earlier {
-        // A writer that rolled after a failed sync would not have lived to write the next file.
+        // Earlier files need no rewrite: a writer whose sync failed would never have started the
+        // next file.
         disk.open_rw(path).at(path)?.sync_data().at(path)?;
     }
     rewrite(disk, last)?;
     disk.sync_dir(dir).at(dir)
 }
 
-/// Writes what follows the mark in place again. Whatever a crash leaves of that is what an earlier
-/// crash could have left of the first write.
+/// Rewrites the records after the mark in place. A crash during the rewrite can only leave a state
+/// that a crash during the original write could have left.
 fn rewrite<D: Disk>(disk: &D, file: &Visited) -> Result<(), Error> {
     let path = &file.path;
     let mut handle = disk.open_rw(path).at(path)?;
@@ -52,7 +53,7 @@ fn rewrite<D: Disk>(disk: &D, file: &Visited) -> Result<(), Error> {
     Ok(())
 }
 
-/// Writes what stands from `from` to `end` in place again, for a sync to take it to the disk.
+/// Rewrites the bytes from `from` to `end` in place, so that the next sync writes them to disk.
 pub(crate) fn write_again<F: DiskFile>(
     handle: &mut F,
     path: &Path,

@@ -1,8 +1,8 @@
-//! What lies behind the point where a file stops making sense: is it a torn tail, or damage?
+//! Examines the bytes after an invalid record, to distinguish a torn tail from corruption.
 //!
-//! A crash may tear only what was not synced. So if a whole record follows, the bad one was either
-//! part of the same unsynced batch, or it was damaged after it was acknowledged. The durable mark
-//! tells which; without it the answer is damage.
+//! A crash can tear only unsynced data. So if an intact record follows, the invalid record was
+//! either part of the same unsynced batch or corrupted after it was acknowledged. The durable mark
+//! shows which; without a mark, corruption is assumed.
 
 use super::scan::{CHUNK_SIZE, Scan, is_zero, parse_prefix, record_size};
 use super::{PREFIX_SIZE, TRAILER};
@@ -11,7 +11,7 @@ use crate::{DiskFile, Error};
 use wire::TxnHeader;
 
 impl<F: DiskFile> Scan<F> {
-    /// Whether a whole record begins anywhere behind the position.
+    /// Whether an intact record begins anywhere after the current position.
     pub(super) fn has_record_behind(&self) -> Result<bool, Error> {
         let mut at = self.position() + 1;
         let mut chunk = vec![0; CHUNK_SIZE.min(self.len as usize)];
@@ -24,7 +24,7 @@ impl<F: DiskFile> Scan<F> {
             if self.has_record_in(&chunk[..read], at)? {
                 return Ok(true);
             }
-            // A prefix may lie across the border of two chunks.
+            // A prefix may straddle two chunks.
             at += (read - PREFIX_SIZE + 1) as u64;
         }
         Ok(false)

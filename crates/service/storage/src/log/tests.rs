@@ -1,4 +1,4 @@
-//! The log's bytes, its rules for reading, and what it does when the disk fails.
+//! Tests the log's byte format, its reading rules, and its behaviour when the disk fails.
 
 mod ahead;
 mod space;
@@ -86,7 +86,7 @@ fn rolling_and_restarting_begin_new_files() {
     first.reset_total_size();
     assert_eq!(first.total_size(), 8192 + 16);
     write_one_by_one(&disk, 4..=5);
-    // The same name again: the old file can hold nothing that counts.
+    // The name is reused: the old file cannot hold any acknowledged record.
     write_one_by_one(&disk, 4..=4);
     let names: Vec<String> =
         disk.list(Path::new(DIR)).unwrap().into_iter().map(|entry| entry.name).collect();
@@ -192,7 +192,8 @@ fn damage_before_the_mark_is_refused_with_its_place() {
     }
 }
 
-/// The reference's files have no mark: then whole records behind the damage tell.
+/// ZooKeeper's files have no mark, so intact records after the damage are what identifies
+/// corruption.
 #[test]
 fn without_a_mark_records_behind_the_damage_make_it_corruption() {
     let image = |zero_from: u64, zero_to: u64| {
@@ -281,7 +282,8 @@ fn bad_beginnings_of_files() {
         zxids(&mut reader).map(|zxids| (zxids, reader.findings().to_vec()))
     };
     for bytes in [&b""[..], b"ZKLG", &[0; 600]] {
-        // Begun last: nothing was in it. Begun before others: something is lost.
+        // As the last file it never had records. Before other files it means that records were
+        // lost.
         let (read, findings) = check("log.7", bytes).unwrap();
         assert_eq!((read, findings), (vec![5, 6], vec![Finding::Unbegun(in_dir("log.7"))]));
         assert!(matches!(check("log.4", bytes), Err(Error::Corrupt { offset: 0, .. })));

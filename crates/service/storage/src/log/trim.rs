@@ -1,8 +1,8 @@
-//! At a start no log is written any more, and none will ever be: what was reserved behind their
-//! records is given back.
+//! Frees the preallocated space after the records of existing logs at startup, because they are
+//! never written again.
 //!
-//! A process that was killed leaves its last file so, and releases that cut no file left all of
-//! them. ZooKeeper's are left alone: their padding takes no space.
+//! A killed process leaves its last file padded, and releases that did not trim left all files
+//! padded. ZooKeeper's files are left alone, because their padding is sparse.
 
 use super::HEADER_SIZE;
 use super::scan::{Opened, Scan, Step};
@@ -12,8 +12,8 @@ use crate::space::give_back;
 use crate::{Disk, DiskFile, Error};
 use std::path::Path;
 
-/// Cuts the padding of all logs of `dir`. What cannot be read or cut is left as it is: it may be a
-/// file that nobody needs, and a start does not fail for it.
+/// Trims the padding of all logs in `dir`. A file that cannot be read or trimmed is skipped: it may
+/// not be needed, so it must not make startup fail.
 pub(crate) fn trim<D: Disk>(disk: &D, dir: &Path) {
     for log in list_logs(disk, dir).unwrap_or_default() {
         if let Ok(Some(end)) = padding(disk, &log) {
@@ -24,11 +24,12 @@ pub(crate) fn trim<D: Disk>(disk: &D, dir: &Path) {
     }
 }
 
-/// Where the padding of a log begins, if it has any and nothing else is behind its records.
+/// Returns the offset at which a log's padding begins, if it has padding and no other data after
+/// its records.
 fn padding<D: Disk>(disk: &D, log: &LogFile) -> Result<Option<u64>, Error> {
     let (path, mut last) = (&log.path, [0]);
     let file = disk.open(path).at(path)?;
-    // A record does not end in a zero: of most files this one byte is all that is read.
+    // A record never ends in a zero, so for most files reading this one byte is enough.
     if log.len <= HEADER_SIZE || file.read_at(log.len - 1, &mut last).at(path)? != 1 || last != [0]
     {
         return Ok(None);

@@ -1,8 +1,8 @@
-//! Cutting the log after a transaction, which a leader asks for with TRUNC.
+//! Truncates the log after a transaction, as a leader requests with TRUNC.
 //!
-//! Later files go first, newest first and each for good, so that a crash leaves a log that is only
-//! too long, and the leader asks again. Deviation: ZooKeeper, asked for a zxid that is not in
-//! the log, keeps one record too many; here nothing is touched.
+//! Later files are removed first, newest first and each durably. A crash therefore leaves a log
+//! that is merely too long, and the leader repeats the request. Deviation: if the zxid is not in
+//! the log, ZooKeeper keeps one record too many; here nothing is changed.
 
 use super::reader::{LogReader, ReadOptions};
 use super::{HEADER_SIZE, MARK_OFFSET};
@@ -51,7 +51,7 @@ pub(crate) fn remove_after<D: Disk>(
     }
 }
 
-/// Removes all files after `path`, and what it holds itself from `end` on.
+/// Removes all files after `path`, and truncates `path` at `end`.
 fn cut_after<D: Disk>(disk: &D, dir: &Path, path: &Path, end: u64) -> Result<(), Error> {
     let remove = |path: &Path| {
         disk.remove(path).at(path)?;
@@ -61,11 +61,11 @@ fn cut_after<D: Disk>(disk: &D, dir: &Path, path: &Path, end: u64) -> Result<(),
     for log in logs.iter().rev().take_while(|log| log.path != path) {
         remove(&log.path)?;
     }
-    // A file without records would have the name that the next one may get.
+    // Remove a file without records: the next file may need its name.
     if end <= HEADER_SIZE { remove(path) } else { cut(disk, path, end) }
 }
 
-/// Cuts a file after its good part, padding included; it is never appended to again.
+/// Truncates a file at `end`, which also removes its padding. The file is never appended to again.
 pub(crate) fn cut<D: Disk>(disk: &D, path: &Path, end: u64) -> Result<(), Error> {
     let mut file = disk.open_rw(path).at(path)?;
     let mut mark = [0; 8];

@@ -1,11 +1,14 @@
-//! Appending: records gather in one buffer, one write takes them to the file, one sync claims them.
+//! Appending: records accumulate in one buffer, which is written to the file in one call and made
+//! durable by one sync.
 //!
-//! The thread that writes the log owns the [`TxnLog`], which can be moved to one of its own. The
-//! steps are separate, so that a host can choose when to pay for which: [`TxnLog::append`] and
-//! [`TxnLog::flush`] as requests come, [`TxnLog::sync`] once for all of them. Invariants: a file's
-//! name and header are durable before its first record is written; a rolled file is durable before
-//! the next is begun; after an error nothing more is written, for ever. One thing is no error of
-//! the disk: that the process may open no more files. Then the records wait for one.
+//! The thread that writes the log owns the [`TxnLog`], which can be moved to a dedicated thread.
+//! The steps are separate so that the host can batch them: [`TxnLog::append`] and [`TxnLog::flush`]
+//! as requests arrive, and [`TxnLog::sync`] once for all of them.
+//!
+//! Invariants: a file's name and header are durable before its first record is written; a rolled
+//! file is durable before the next is started; after an error nothing more is ever written.
+//! Reaching the open file limit does not count as such an error: the records stay buffered until a
+//! file can be opened.
 
 use super::ahead::{Preparations, Spare, make_spare};
 use super::current::Current;
@@ -21,19 +24,19 @@ use wire::SnapshotHeader;
 /// The settings of a transaction log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LogOptions {
-    /// By how many bytes a file grows at a time (`zookeeper.preAllocSize`, there in KiB); 0 for as
-    /// much as is written. Space that is reserved makes syncs faster, since the length of the file
+    /// How many bytes of a file are preallocated at a time (`zookeeper.preAllocSize`, which is in
+    /// KiB); 0 disables preallocation. Preallocation makes syncs faster, because the file length
     /// does not change.
     pub preallocation: u64,
-    /// When a file is longer than this after a sync, a new one is begun
-    /// (`zookeeper.txnLogSizeLimitInKb`), in bytes with its padding. Default: no limit, so files
-    /// end with snapshots only.
+    /// The file size above which the log rolls over after a sync (`zookeeper.txnLogSizeLimitInKb`),
+    /// in bytes including padding. By default there is no limit, and the log rolls over only at
+    /// snapshots.
     pub size_limit: Option<u64>,
-    /// Whether a sync reaches the disk (`zookeeper.forceSync`). Without it a power failure can lose
-    /// acknowledged writes.
+    /// Whether a sync actually calls fsync (`zookeeper.forceSync`). If not, a power failure can
+    /// lose acknowledged writes.
     pub force_sync: bool,
-    /// Whether the durable mark is kept. Without it a batch that a crash has torn may be taken for
-    /// damage, and the server refuses to start.
+    /// Whether the durable mark is maintained. Without it, a batch torn by a crash may be mistaken
+    /// for corruption, and the server refuses to start.
     pub durable_mark: bool,
 }
 
@@ -52,26 +55,26 @@ pub struct TxnLog<D: Disk> {
     pub(super) options: LogOptions,
     pub(super) current: Option<Current<D::File>>,
     pub(super) ahead: Preparations<D::File>,
-    /// The first record of a file that could not be begun yet.
+    /// The first zxid of a file that has not been created yet.
     begins: Option<Zxid>,
     /// Records that are not written to the file yet.
     buffer: Vec<u8>,
-    /// How many there are in `buffer`.
+    /// The number of records in `buffer`.
     buffered: u64,
     last_appended: Option<Zxid>,
     last_synced: Option<Zxid>,
     /// Padded size of the files rolled since [`TxnLog::reset_total_size`].
     rolled_size: u64,
-    /// How many files this log has begun.
+    /// How many files this log has started.
     files: u64,
-    /// How many of them before the last truncation.
+    /// How many of those files were started before the last truncation.
     cut_files: u64,
     pub(super) failed: bool,
 }
 
 impl<D: Disk> TxnLog<D> {
-    /// A log in `dir`, which must exist. No file is touched before the first record: an older one
-    /// is never appended to.
+    /// Creates a log in `dir`, which must exist. No file is touched before the first record, and
+    /// existing files are never appended to.
     pub fn new(disk: D, dir: impl Into<PathBuf>, options: LogOptions) -> TxnLog<D> {
         TxnLog {
             disk,
@@ -91,7 +94,8 @@ impl<D: Disk> TxnLog<D> {
         }
     }
 
-    /// Adds a record. `payload` is a header, a body and maybe a digest, and is not empty.
+    /// Appends a record. `payload` consists of a header, a body and an optional digest, and must
+    /// not be empty.
     ///
     /// # Errors
     /// [`Error::Io`] if a large buffer could not be written; [`Error::Poisoned`].
@@ -99,7 +103,7 @@ impl<D: Disk> TxnLog<D> {
         self.append_with(zxid, |out| out.extend_from_slice(payload))
     }
 
-    /// Adds a record whose payload `encode` appends to what it is given, without a copy.
+    /// Appends a record whose payload `encode` writes directly into the buffer, avoiding a copy.
     ///
     /// # Errors
     /// As [`TxnLog::append`].
@@ -128,18 +132,19 @@ impl<D: Disk> TxnLog<D> {
         Ok(())
     }
 
-    /// Writes what is buffered, in one piece. It is not durable yet.
+    /// Writes the buffered records in a single call, without syncing them.
     ///
     /// # Errors
-    /// [`Error::Io`], [`Error::Poisoned`]; [`Error::NoFiles`], after which it may be tried again.
+    /// [`Error::Io`], [`Error::Poisoned`]; [`Error::NoFiles`], which can be retried.
     pub fn flush(&mut self) -> Result<(), Error> {
         self.guarded(TxnLog::write_buffer)
     }
 
-    /// Makes durable what was flushed. With a size limit it may also roll.
+    /// Makes the flushed records durable. If there is a size limit, the log may also roll over.
     ///
     /// # Errors
-    /// [`Error::Io`], [`Error::Poisoned`]: what was not durable before must count as lost.
+    /// [`Error::Io`], [`Error::Poisoned`]: records that were not yet durable must be considered
+    /// lost.
     pub fn sync(&mut self) -> Result<(), Error> {
         self.guarded(|log| {
             log.sync_current()?;
@@ -157,7 +162,7 @@ impl<D: Disk> TxnLog<D> {
         }
     }
 
-    /// Everything up to `last` is durable, as a sync of that file says.
+    /// Records that a sync of file `serial` made everything up to `last` durable.
     pub(super) fn note_synced(&mut self, serial: u64, last: Option<Zxid>) {
         if serial > self.cut_files {
             self.last_synced = self.last_synced.max(last);
@@ -173,7 +178,7 @@ impl<D: Disk> TxnLog<D> {
         self.sync()
     }
 
-    /// Ends the current file, durably; the next record begins another.
+    /// Syncs and closes the current file. The next record starts a new file.
     ///
     /// # Errors
     /// As [`TxnLog::flush`].
@@ -184,18 +189,18 @@ impl<D: Disk> TxnLog<D> {
         })
     }
 
-    /// What was appended after `to` is void, and is not reported as durable.
+    /// Forgets the records appended after `to`, so that they are never reported as durable.
     pub(crate) fn forget_after(&mut self, to: Zxid) {
         self.cut_files = self.files;
         self.last_appended = self.last_appended.min(Some(to));
         self.last_synced = self.last_synced.min(Some(to));
     }
 
-    /// For a process that ends: ends the current file as [`TxnLog::roll`], and removes the spare.
-    /// Nothing may be written any more.
+    /// Closes the current file like [`TxnLog::roll`], and removes the spare. Call this at shutdown;
+    /// nothing may be written afterwards.
     ///
     /// # Errors
-    /// [`Error::Io`]. Nothing is lost: the next start does what was left.
+    /// [`Error::Io`]. No data is lost: the next start finishes the cleanup.
     pub fn close(&mut self) -> Result<(), Error> {
         let rolled = if self.failed { Ok(()) } else { self.roll() };
         self.ahead.discard(&self.disk).and(rolled)
@@ -207,7 +212,7 @@ impl<D: Disk> TxnLog<D> {
         self.last_appended
     }
 
-    /// The last record that is durable, of those appended by this process.
+    /// The last durable record among those appended by this process.
     #[must_use]
     pub fn last_synced(&self) -> Option<Zxid> {
         self.last_synced
@@ -225,35 +230,37 @@ impl<D: Disk> TxnLog<D> {
         self.current.as_ref().map_or(0, |current| current.allocated)
     }
 
-    /// The current file's size and those rolled since [`TxnLog::reset_total_size`], in bytes: what
-    /// `zookeeper.snapSizeLimitInKb` is compared with.
+    /// The size in bytes of the current file plus the files rolled since
+    /// [`TxnLog::reset_total_size`]. This is the value to compare with
+    /// `zookeeper.snapSizeLimitInKb`.
     #[must_use]
     pub fn total_size(&self) -> u64 {
         self.rolled_size + self.file_size()
     }
 
-    /// Begins a new count of [`TxnLog::total_size`]: call it after the roll for a snapshot.
+    /// Resets the count of [`TxnLog::total_size`]. Call this after rolling the log for a snapshot.
     pub fn reset_total_size(&mut self) {
         self.rolled_size = 0;
     }
 
-    /// The disk that holds it.
+    /// The disk that holds the log.
     pub(crate) fn disk(&self) -> &D {
         &self.disk
     }
 
-    /// Ends this log, because something else that it needs has failed.
+    /// Poisons the log, for use when something that it depends on has failed.
     pub fn fail(&mut self) {
         self.failed = true;
     }
 
-    /// Whether an error has ended this log.
+    /// Whether an error has poisoned this log.
     #[must_use]
     pub fn has_failed(&self) -> bool {
         self.failed
     }
 
-    /// Runs a step; its failure ends the log, unless nothing was done for want of a file.
+    /// Runs a step, and poisons the log if the step fails for any reason other than the open file
+    /// limit.
     pub(crate) fn guarded<T>(
         &mut self,
         step: impl FnOnce(&mut TxnLog<D>) -> Result<T, Error>,
@@ -279,8 +286,9 @@ impl<D: Disk> TxnLog<D> {
         }
     }
 
-    /// A file of the same name can hold no record, else it would not be this record's turn.
-    /// ZooKeeper refuses a directory with a log that has no header yet: there is none at any time.
+    /// Creates the file that starts at `first`. An existing file of that name is replaced: it
+    /// cannot hold a record, or this zxid would not be next. The file gets its name only once it
+    /// has a header, because ZooKeeper refuses a directory with a headerless log.
     fn create_file(&mut self, first: Zxid) -> Result<Current<D::File>, Error> {
         let path = self.dir.join(log_name(first));
         let LogOptions { preallocation, force_sync, durable_mark, .. } = self.options;
@@ -295,7 +303,8 @@ impl<D: Disk> TxnLog<D> {
         self.disk.rename(&spare.path, &path).at(&path)?;
         spare.path.clone_from(&path);
         if force_sync && let Err(error) = self.disk.sync_dir(&self.dir).at_opening(&self.dir) {
-            // It has its name, and is begun with as soon as a directory can be opened.
+            // The file is already renamed. It is used as soon as the directory can be opened and
+            // synced.
             self.ahead.put_back(spare);
             return Err(error);
         }
@@ -342,8 +351,8 @@ impl<D: Disk> TxnLog<D> {
         Ok(())
     }
 
-    /// The rolled file must be durable before the next one: a hole between them cannot be told
-    /// from a lost file.
+    /// Syncs and closes the current file. It must be durable before the next is started, because a
+    /// gap between them would be indistinguishable from a lost file.
     fn close_current(&mut self) -> Result<(), Error> {
         self.sync_current()?;
         if let Some(current) = self.current.take() {
@@ -354,7 +363,7 @@ impl<D: Disk> TxnLog<D> {
     }
 }
 
-/// A file's header, with a mark that covers itself or none.
+/// Encodes a file header, whose mark covers just the header, or is zero without `durable_mark`.
 pub(super) fn header(durable_mark: bool) -> Vec<u8> {
     let dbid = if durable_mark { HEADER_SIZE as i64 } else { 0 };
     let mut header = Vec::new();
@@ -376,7 +385,7 @@ pub fn padded_size(position: u64, size: u64, step: u64) -> u64 {
     size + step
 }
 
-/// Less padding than this is too little, in bytes; ZooKeeper's number.
+/// A file is extended when less padding than this remains, in bytes, as in ZooKeeper.
 const PADDING_MARGIN: u64 = 4096;
 /// A buffer of this many bytes is written before it grows further.
 const BUFFER_SIZE_MAX: usize = 4 * 1024 * 1024;

@@ -1,9 +1,9 @@
-//! The real disk: [`Disk`] over the file system.
+//! The real disk: [`Disk`] on the file system.
 //!
-//! Guarantee: what is reported done was done by the operating system; nothing is retried but an
-//! interrupted call, and for a moment the opening of a file when there are too many. Only the names
-//! in a directory that cannot be synced at all, as on many shared folders, are as durable as that
-//! file system makes them by itself.
+//! Guarantee: an operation is reported as successful only if the operating system performed it.
+//! Only two things are retried: an interrupted call and, briefly, an open that hits the open file
+//! limit. The exception is a directory that cannot be synced at all, as on many network and VM
+//! shares: its entries are only as durable as that file system makes them.
 
 use crate::{Disk, DiskFile, Entry};
 use rustix::fs::FallocateFlags;
@@ -20,7 +20,7 @@ use std::time::Duration;
 #[derive(Clone, Copy, Debug, Default)]
 pub struct StdDisk;
 
-/// An open file of it.
+/// An open file on that file system.
 #[derive(Debug)]
 pub struct StdFile(File);
 
@@ -32,7 +32,7 @@ impl Disk for StdDisk {
         for entry in fs::read_dir(dir)? {
             let entry = entry?;
             let Ok(name) = entry.file_name().into_string() else { continue };
-            // Through links, as the reference does; a file may be purged while we look.
+            // Follow symbolic links, as ZooKeeper does. A file may be purged during the listing.
             match fs::metadata(entry.path()) {
                 Ok(meta) if meta.is_file() => entries.push(Entry { name, len: meta.len() }),
                 Ok(_) => {}
@@ -85,14 +85,15 @@ impl Disk for StdDisk {
 
     fn free_space(&self, dir: &Path) -> u64 {
         match rustix::fs::statvfs(dir) {
-            // Some file systems do not count.
+            // Some file systems report no block counts.
             Ok(found) if found.f_blocks > 0 => found.f_bavail.saturating_mul(found.f_frsize),
             Ok(_) | Err(_) => u64::MAX,
         }
     }
 }
 
-/// Opens something. Connections that are being closed may leave a file in a moment.
+/// Opens a file, retrying at the open file limit: closing connections may free a descriptor
+/// shortly.
 fn patiently(open: impl Fn() -> io::Result<File>) -> io::Result<File> {
     for _ in 0..OPEN_TRIES {
         match open() {
@@ -107,7 +108,8 @@ fn is_out_of_files(error: &io::Error) -> bool {
     matches!(Errno::from_io_error(error), Some(Errno::MFILE | Errno::NFILE))
 }
 
-/// Whether the file system has a sync of directories, and it failed.
+/// Whether the error is a real failure, as opposed to the file system not supporting directory
+/// syncs.
 fn can_sync(error: &io::Error) -> bool {
     use Errno as E;
     !matches!(Errno::from_io_error(error), Some(E::INVAL | E::BADF | E::NOSYS | E::OPNOTSUPP))
@@ -137,10 +139,10 @@ impl DiskFile for StdFile {
             return Ok(());
         }
         match self.grow(from, len) {
-            // A file system without it still gives the zeros, only not the space.
+            // Without `fallocate`, the file is extended with zeros but no space is reserved.
             Err(error) if error.kind() == io::ErrorKind::Unsupported => self.0.set_len(len),
             Err(error) => {
-                // Some keep what they found before there was no more.
+                // Some file systems keep a partial allocation when space runs out.
                 let _ = self.0.set_len(from);
                 Err(error)
             }
@@ -149,8 +151,8 @@ impl DiskFile for StdFile {
     }
 
     fn grow(&mut self, from: u64, to: u64) -> io::Result<()> {
-        // The kernel compares lengths under the file's lock. To read one here and to set another
-        // would cut off what was written between the two.
+        // The kernel compares lengths while holding the file's lock. Reading the length here and
+        // then setting a new one would cut off data written in between.
         loop {
             match rustix::fs::fallocate(&self.0, FallocateFlags::empty(), from, to - from) {
                 Ok(()) => return Ok(()),
@@ -180,13 +182,13 @@ impl DiskFile for StdFile {
     }
 }
 
-/// How often it is tried again to open something, and how long after the last time.
+/// How many times an open is retried, and the pause between attempts.
 const OPEN_TRIES: u32 = 20;
 const OPEN_PAUSE: Duration = Duration::from_millis(10);
 static UNSYNCED: OnceLock<String> = OnceLock::new();
 
-/// The first directory that could not be synced, and why: on its file system a power failure may take
-/// new files with it, acknowledged writes included.
+/// The first directory that could not be synced, and the reason. On its file system a power failure
+/// may lose new files, including acknowledged writes.
 #[must_use]
 pub fn unsynced_names() -> Option<&'static str> {
     UNSYNCED.get().map(String::as_str)

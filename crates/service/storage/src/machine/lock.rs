@@ -1,4 +1,4 @@
-//! The data directory is one process's own.
+//! An exclusive lock on a data directory.
 
 use super::StdDisk;
 use crate::{Dirs, make_dir};
@@ -9,44 +9,45 @@ use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-/// Holds a data directory for as long as it lives.
+/// Holds the lock on a data directory until it is dropped.
 #[derive(Debug)]
 pub struct DirLock {
     _file: File,
 }
 
-/// Why a directory cannot be had.
+/// Why a directory cannot be locked.
 #[derive(Debug, thiserror::Error)]
 pub enum LockError {
-    /// Another process has it.
+    /// Another process holds the lock.
     #[error(
         "{} is in use by another Quorate process: stop that one, or choose another dataDir",
         .0.display()
     )]
     InUse(PathBuf),
-    /// It is missing and may not be made.
+    /// The directory is missing and automatic creation is disabled.
     #[error("{}: missing, and automatic creation is off: create it or correct dataDir", .0.display())]
     Missing(PathBuf),
-    /// It cannot be made.
+    /// The directory cannot be created.
     #[error("{0}: check dataDir and who may write there")]
     Unmade(#[from] crate::Error),
-    /// It cannot be used.
+    /// The directory or its lock file cannot be accessed.
     #[error("{}: {source}: check dataDir and who may write there", path.display())]
     Unusable {
         /// The directory or the lock file.
         path: PathBuf,
-        /// Why.
+        /// The operating system's error.
         source: io::Error,
     },
 }
 
 impl DirLock {
-    /// Takes the directories of a server, which are made if they may be. If the logs' directory is
-    /// that of the data by another name, a link or another spelling, it has that one's name from now
-    /// on: to all else it is one directory, in which logs and snapshots may lie side by side.
+    /// Locks a server's directories, creating them if `may_create` allows. If the log directory is
+    /// the data directory under another name (a link or a different spelling), `dirs.log` is set to
+    /// `dirs.data`. All other code then sees a single directory, which may contain both logs and
+    /// snapshots.
     ///
     /// # Errors
-    /// Why one of them cannot be had.
+    /// If one of the directories cannot be locked.
     pub fn take_all(dirs: &mut Dirs, may_create: bool) -> Result<Vec<DirLock>, LockError> {
         let mut locks = vec![DirLock::take(&dirs.data, may_create)?];
         if dirs.log != dirs.data {
@@ -95,5 +96,5 @@ fn is_same(one: &Path, other: &Path) -> Result<bool, LockError> {
     Ok(identity(one)? == identity(other)?)
 }
 
-/// Beside `version-2`, where no ZooKeeper looks.
+/// The lock file's name. It is next to `version-2`, where ZooKeeper ignores it.
 const LOCK_NAME: &str = "quorate.lock";

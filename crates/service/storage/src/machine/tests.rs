@@ -1,4 +1,4 @@
-//! The real file systems that are worse than others: one without reservations, one whose directories
+//! Tests on real file systems with limitations: one without `fallocate`, and one whose directories
 //! cannot be synced.
 
 use super::{StdDisk, unsynced_names};
@@ -8,11 +8,11 @@ use std::io;
 use std::path::Path;
 use std::process::Command;
 
-/// A directory that is a file system of its own.
+/// A temporary directory with its own mounted file system.
 struct Mounted(tempfile::TempDir);
 
 impl Mounted {
-    /// A file system in memory that cannot reserve space.
+    /// Mounts an in-memory file system that cannot reserve space.
     fn without_reservations() -> Mounted {
         let dir = tempfile::tempdir().unwrap();
         let mount = Command::new("mount").args(["-t", "ramfs", "none"]).arg(dir.path()).output();
@@ -28,7 +28,7 @@ impl Drop for Mounted {
     }
 }
 
-/// Records of 1,000 bytes, so that the writer often goes beyond what is reserved.
+/// The number of 1,000-byte records: enough that the writer often overruns the reserved space.
 const RECORDS: i64 = 20_000;
 
 fn payload(zxid: i64) -> Vec<u8> {
@@ -71,7 +71,7 @@ fn a_file_is_never_cut_by_what_finds_space_beside_its_writer() {
                 log.roll().unwrap();
             }
         }
-        // The thread may still work on a plan, and needs a receiver for its result.
+        // The thread may still be running a plan, and needs a receiver for its result.
         drop(plans);
         results.iter().for_each(|result| log.done_ahead(result));
     });
@@ -83,7 +83,7 @@ fn a_file_is_never_cut_by_what_finds_space_beside_its_writer() {
 
 #[test]
 fn a_directory_that_cannot_be_synced_stops_nobody() {
-    // The system's own view of processes has no sync, as some shared folders.
+    // procfs does not support directory syncs, like some network and VM shares.
     let dir = Path::new("/proc/self");
     if dir.exists() {
         assert!(std::fs::File::open(dir).unwrap().sync_all().is_err(), "else this shows nothing");

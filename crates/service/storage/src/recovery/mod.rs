@@ -1,13 +1,13 @@
-//! Recovery: from what is on the disk to a tree, by way of a visitor.
+//! Recovery: rebuilds a tree from the files on disk, through a visitor.
 //!
-//! [`Recovery::open`] checks the directories and finds the snapshots; [`Recovery::restore`] feeds
-//! the newest good one to a [`Restore`], then every later record of the log, and repairs what a
-//! crash left: what may not be durable is written again, a torn tail is cut off its file, a log
-//! that was never begun and a half-written snapshot are removed, an install is completed. A server
-//! and the simulator use the same driver.
+//! [`Recovery::open`] checks the directories and finds the snapshots. [`Recovery::restore`] feeds
+//! the newest valid snapshot to a [`Restore`], followed by every later log record, and repairs the
+//! effects of a crash. It rewrites records that may not be durable, truncates a torn tail, removes
+//! a headerless log or a half-written snapshot, and completes an interrupted snapshot install. The
+//! server and the simulator use the same driver.
 //!
-//! Deviations from ZooKeeper, all towards refusing: transactions that are missing between the
-//! snapshot and the log, or within one epoch, are an error at once.
+//! Recovery deviates from ZooKeeper only by being stricter: missing transactions between the
+//! snapshot and the log, or within an epoch, are an immediate error.
 
 mod restore;
 #[cfg(test)]
@@ -26,10 +26,10 @@ use crate::{Disk, Error};
 use base::Zxid;
 use std::path::Path;
 
-/// The server's options that decide what may be recovered from.
+/// The server options that control recovery.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RecoveryOptions {
-    /// `zookeeper.datadir.autocreate`: missing directories are made.
+    /// `zookeeper.datadir.autocreate`: missing directories are created.
     pub create_dirs: bool,
     /// `zookeeper.db.autocreate`: a server without data begins with an empty tree.
     pub create_database: bool,
@@ -61,7 +61,7 @@ pub struct Recovery<D: Disk> {
 }
 
 impl<D: Disk> Recovery<D> {
-    /// Checks the directories, makes missing ones, and lists the snapshots.
+    /// Checks the directories, creates missing ones, and lists the snapshots.
     ///
     /// # Errors
     /// [`Error::MissingDir`], [`Error::SnapshotsAmongLogs`], [`Error::LogsAmongSnapshots`],
@@ -89,10 +89,10 @@ impl<D: Disk> Recovery<D> {
         &self.candidates
     }
 
-    /// Brings `target` to the last state that the disk knows, and repairs the disk.
+    /// Restores `target` to the latest state on disk, and repairs the files.
     ///
     /// # Errors
-    /// What the storage refuses, or what `target` said to a transaction.
+    /// A storage error, or the error with which `target` rejected a transaction.
     pub fn restore<R: Restore>(&self, target: &mut R) -> Result<Restored, RestoreError<R::Error>> {
         let (snapshots, logs) = (self.dirs.snapshots(), self.dirs.logs());
         remove_unfinished(&self.disk, &snapshots)?;
@@ -100,7 +100,7 @@ impl<D: Disk> Recovery<D> {
             remove_unfinished(&self.disk, &logs)?;
         }
         if resume_install(&self.disk, &self.dirs, self.options.read)? {
-            // The snapshots are others now.
+            // The install changed the set of snapshots.
             let recovery = Recovery::open(self.disk.clone(), self.dirs.clone(), self.options)?;
             return recovery.restore(target);
         }
@@ -119,7 +119,7 @@ impl<D: Disk> Recovery<D> {
         Ok(restored)
     }
 
-    /// The marker that says that an empty server is meant; it counts once.
+    /// Removes the `initialize` marker, which allows one empty start. Returns whether it existed.
     fn take_initialize(&self) -> Result<bool, Error> {
         let marker = self.dirs.log.join(INITIALIZE);
         if !self.disk.exists(&marker).at(&marker)? {
@@ -130,7 +130,8 @@ impl<D: Disk> Recovery<D> {
         Ok(true)
     }
 
-    /// What there is to begin with if there is no snapshot; `None` to replay the whole log.
+    /// Determines the initial state when there is no snapshot. `None` means that the whole log is
+    /// replayed.
     fn without_snapshot(&self, was_initialized: bool) -> Result<Option<Restored>, Error> {
         let logs = self.dirs.logs();
         if self.has_records(&logs)? {
@@ -142,14 +143,14 @@ impl<D: Disk> Recovery<D> {
         let may_begin = was_initialized || self.options.create_database;
         let outcome = if may_begin { Outcome::Empty } else { Outcome::Unknown };
         for dir in [self.dirs.snapshots(), logs] {
-            // An earlier start may have made it, and ended there.
+            // An earlier start may have created the directory and crashed before syncing it.
             sync_name(&self.disk, &dir)?;
         }
         Ok(Some(Restored::without_data(outcome)))
     }
 
-    /// Anything in a log but a header and zeros counts, a torn record as well: a server writes its
-    /// first snapshot before its first record, so that one was lost.
+    /// Whether the logs contain anything but headers and zeros, even a torn record. A server writes
+    /// its first snapshot before its first record, so in that case the snapshot was lost.
     fn has_records(&self, logs: &Path) -> Result<bool, Error> {
         let options = ReadOptions { tail: Tail::Closed, refuse_gaps: false, ..self.options.read };
         let mut reader = LogReader::open(self.disk.clone(), logs, Zxid::ZERO, options)?;
@@ -165,7 +166,7 @@ impl<D: Disk> Recovery<D> {
     }
 }
 
-/// Brings the disk in order after the log was read to its end.
+/// Repairs the log files after the log has been read to its end.
 fn repair<D: Disk>(disk: &D, logs: &Path, findings: &[Finding]) -> Result<(), Error> {
     for finding in findings {
         match finding {
@@ -200,5 +201,5 @@ fn remove_unfinished<D: Disk>(disk: &D, dir: &Path) -> Result<(), Error> {
     Ok(())
 }
 
-/// How many snapshots are tried at most; ZooKeeper has the same number.
+/// The maximum number of snapshots to try, as in ZooKeeper.
 const CANDIDATES_MAX: usize = 100;

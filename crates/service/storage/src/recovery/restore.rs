@@ -1,4 +1,4 @@
-//! The visitor, and the two passes over it: a snapshot, then the log.
+//! The visitor trait and the two passes that feed it: a snapshot, then the log.
 
 use super::{Recovery, repair};
 use crate::error::At;
@@ -11,68 +11,71 @@ use base::{SessionId, Zxid};
 use std::path::PathBuf;
 use wire::{Acls, NodeRecord, TxnRecord};
 
-/// What [`Restore::begin`] begins with.
+/// The starting point passed to [`Restore::begin`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Begin {
-    /// The contents of the snapshot of that zxid follow.
+    /// The contents of the snapshot with this zxid follow.
     Snapshot(Zxid),
-    /// Nothing was stored: the tree of a new server.
+    /// Nothing is stored, so the target starts with the tree of a new server.
     Empty,
 }
 
-/// Builds a tree from what is on the disk.
+/// Builds a tree from the data on disk.
 pub trait Restore {
-    /// The target's reason for refusing something.
+    /// The error with which the target rejects data.
     type Error;
 
-    /// Forget everything and begin. Comes again if a snapshot turns out to be bad half way.
+    /// Discards all state and starts over. Called again if a snapshot turns out to be invalid
+    /// partway through.
     ///
     /// # Errors
-    /// Ends the recovery.
+    /// An error aborts the recovery.
     fn begin(&mut self, begin: Begin) -> Result<(), Self::Error>;
 
-    /// A session of the snapshot.
+    /// Adds a session from the snapshot.
     ///
     /// # Errors
-    /// Makes this snapshot bad: an older one is tried.
+    /// An error rejects this snapshot, and an older one is tried.
     fn session(&mut self, session: SessionId, timeout_ms: i32) -> Result<(), Self::Error>;
 
-    /// An access list of the snapshot; an empty one permits everything.
+    /// Adds an ACL from the snapshot. An empty ACL permits everything.
     ///
     /// # Errors
-    /// Makes this snapshot bad.
+    /// An error rejects this snapshot.
     fn acl(&mut self, id: i64, acl: &Acls<'_>) -> Result<(), Self::Error>;
 
-    /// A node of the snapshot, the root first and with the empty path.
+    /// Adds a node from the snapshot. The root is first and has the empty path.
     ///
     /// # Errors
-    /// Makes this snapshot bad: say so of a node without its parent.
+    /// An error rejects this snapshot. Return one for a node whose parent is missing.
     fn node(&mut self, node: &NodeRecord<'_>) -> Result<(), Self::Error>;
 
-    /// The snapshot was whole. Its digest is left out if it cannot be compared: if it is of before
-    /// the snapshot began. Otherwise the tree has it once the transaction of its zxid is applied.
+    /// Called once the snapshot has been read completely. The trailer's digest is omitted if it
+    /// predates the snapshot's start, because it then cannot be compared. Otherwise the tree must
+    /// have that digest once the transaction with the digest's zxid is applied.
     ///
     /// # Errors
-    /// Makes this snapshot bad.
+    /// An error rejects this snapshot.
     fn snapshot_done(&mut self, zxid: Zxid, trailer: &SnapshotTrailer) -> Result<(), Self::Error>;
 
-    /// A record of the log, in order; those that the snapshot may hold already come as well.
+    /// Applies a log record. Records arrive in order, including those whose effects the snapshot
+    /// may already contain.
     ///
     /// # Errors
-    /// Ends the recovery.
+    /// An error aborts the recovery.
     fn txn(&mut self, txn: &TxnRecord<'_>, payload: &[u8]) -> Result<(), Self::Error>;
 }
 
-/// Why a recovery gives no tree.
+/// Why a recovery failed.
 #[derive(Debug, thiserror::Error)]
 pub enum RestoreError<E> {
-    /// The storage refused.
+    /// A storage error.
     #[error(transparent)]
     Storage(#[from] Error),
-    /// The target refused.
+    /// The target rejected the data.
     #[error("the recovered state is refused: {0}")]
     Target(E),
-    /// The target refused the only snapshot.
+    /// The target rejected the only snapshot.
     #[error("{}: refused: {error}; there is no other snapshot", path.display())]
     Snapshot {
         /// The file.
@@ -82,15 +85,17 @@ pub enum RestoreError<E> {
     },
 }
 
-/// The contents of the data directory, as they decide how a server begins.
+/// What recovery found in the data directory, which determines how the server starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// A state, which was restored.
+    /// An existing state was restored.
     Restored,
-    /// Nothing, and a new state may begin: write `snapshot.0` before anything else.
+    /// There is no data, and the server may start a new database. Write `snapshot.0` before
+    /// anything else.
     Empty,
-    /// Nothing, and no operator has said that this is right. A member of an ensemble may have lost
-    /// its disk, and must not vote before it has synchronized. The zxid is -1.
+    /// There is no data, and no operator has confirmed that this is expected. A member of an
+    /// ensemble may have lost its disk, and must not vote until it has synchronized. The zxid is
+    /// -1.
     Unknown,
 }
 
@@ -99,20 +104,20 @@ pub enum Outcome {
 pub struct Restored {
     /// Whether there was a state; if not, whether a new one may begin.
     pub outcome: Outcome,
-    /// The snapshot's zxid, by its name.
+    /// The snapshot's zxid, according to its file name.
     pub snapshot: Option<Zxid>,
-    /// The last transaction: of the log, else of the snapshot; -1 if unknown.
+    /// The last transaction in the log, or else in the snapshot; -1 if unknown.
     pub last: Zxid,
     /// How many records of the log were applied to the snapshot.
     pub replayed: u64,
-    /// Snapshots that were bad, and why.
+    /// The invalid snapshots that were skipped, each with its error.
     pub skipped_snapshots: Vec<(SnapshotFile, Error)>,
-    /// What was unusual in the log; torn tails have been cut.
+    /// The anomalies found in the log. Torn tails have been truncated.
     pub findings: Vec<Finding>,
 }
 
 impl Restored {
-    /// The result without any recovery.
+    /// The result to use when no recovery was run.
     #[must_use]
     pub fn nothing() -> Restored {
         Restored::without_data(Outcome::Unknown)
@@ -130,14 +135,14 @@ impl Restored {
     }
 }
 
-/// Why a snapshot is passed over: its file is bad, or the target refused it.
+/// Why a snapshot is skipped: its file is invalid, or the target rejected it.
 enum Unfit<E> {
     Bad(Error),
     Refused(E),
 }
 
 impl<D: Disk> Recovery<D> {
-    /// Feeds the newest good snapshot; `None` if there is none at all.
+    /// Feeds the newest valid snapshot to the target. Returns `None` if there are no snapshots.
     pub(super) fn load_snapshot<R: Restore>(
         &self,
         target: &mut R,
@@ -146,7 +151,8 @@ impl<D: Disk> Recovery<D> {
         self.load_newest(&self.candidates, None, target, skipped)
     }
 
-    /// The same of these, newest first, and of none that may hold what comes after `end`.
+    /// Feeds the first valid snapshot in `candidates` (newest first), skipping any that may include
+    /// transactions after `end`.
     fn load_newest<R: Restore>(
         &self,
         candidates: &[SnapshotFile],
@@ -161,7 +167,7 @@ impl<D: Disk> Recovery<D> {
                     self.secure(snapshot)?;
                     return Ok(Some(snapshot.zxid));
                 }
-                // A disk that does not answer says nothing about the snapshot.
+                // An I/O error does not mean that the snapshot is invalid.
                 Err(Unfit::Bad(error @ Error::Io { .. })) => return Err(error.into()),
                 Err(Unfit::Bad(error)) => error,
                 Err(Unfit::Refused(error)) if candidates.len() == 1 => {
@@ -185,21 +191,21 @@ impl<D: Disk> Recovery<D> {
         Err(Error::NoValidSnapshot { dir, tried, newest }.into())
     }
 
-    /// ZooKeeper does not sync its snapshots; older ones may be purged for the sake of this
-    /// one.
+    /// Syncs the snapshot. ZooKeeper does not sync its snapshots, and older ones may be purged
+    /// because this one exists.
     fn secure(&self, snapshot: &SnapshotFile) -> Result<(), Error> {
         let (path, dir) = (&snapshot.path, self.dirs.snapshots());
         self.disk.open_rw(path).at(path)?.sync_data().at(path)?;
         self.disk.sync_dir(&dir).at(&dir)
     }
 
-    /// The newest snapshot that is good and holds nothing of what comes after `at`.
+    /// The newest valid snapshot that includes no transaction after `at`.
     pub(crate) fn newest_before(&self, at: Zxid) -> Result<Option<Zxid>, Error> {
         let earlier = self.candidates.partition_point(|snapshot| snapshot.zxid > at);
         self.newest_good(&self.candidates[earlier..], Some(at))
     }
 
-    /// Whether there is a good snapshot with that zxid.
+    /// Whether there is a valid snapshot with this zxid.
     pub(crate) fn has_good(&self, at: Zxid) -> Result<bool, Error> {
         let same = self.candidates.iter().filter(|snapshot| snapshot.zxid == at);
         let same: Vec<SnapshotFile> = same.cloned().collect();
@@ -218,12 +224,12 @@ impl<D: Disk> Recovery<D> {
         }
     }
 
-    /// Brings `target` to the state at `at` exactly, and changes nothing on the disk: for a server
-    /// that has recovered and goes back. The log may be open for writing.
+    /// Restores `target` to exactly the state at `at`, without modifying any file. This is for a
+    /// server that has already recovered and must roll back. The log may be open for writing.
     ///
     /// # Errors
-    /// [`Error::NotInLog`] if what is there does not lead to that zxid; what the storage refuses,
-    /// or what `target` said to a transaction.
+    /// [`Error::NotInLog`] if that zxid cannot be reached from the data on disk; any other storage
+    /// error; or the error with which `target` rejected a transaction.
     pub fn restore_to<R: Restore>(
         &self,
         target: &mut R,
@@ -263,7 +269,7 @@ impl<D: Disk> Recovery<D> {
         })
     }
 
-    /// Feeds the log from after `start`, then repairs its end.
+    /// Replays the log after `start`, then repairs its tail.
     pub(super) fn replay<R: Restore>(
         &self,
         target: &mut R,
@@ -284,7 +290,8 @@ impl<D: Disk> Recovery<D> {
             reader.visited().iter().cloned().partition(|file| !file.is_empty());
         settle(&self.disk, &logs, &begun)?;
         repair(&self.disk, &logs, &findings)?;
-        // The record that one was named after never came: the next may have an earlier zxid.
+        // Remove empty files. The record that such a file is named after was never written, and the
+        // next record may have a lower zxid.
         for file in empty.iter().rev() {
             self.disk.remove(&file.path).at(&file.path)?;
             self.disk.sync_dir(&logs).at(&logs)?;

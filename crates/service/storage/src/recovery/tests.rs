@@ -1,4 +1,4 @@
-//! The rules of a start, and thousands of crashes.
+//! Tests the startup rules, and recovery from thousands of simulated crashes.
 
 use super::{Begin, Outcome, Recovery, RecoveryOptions, Restore, RestoreError, Restored};
 use crate::simulated::{MetadataMode, Operation, SimulatedDisk};
@@ -11,7 +11,7 @@ use base::{Rng, SessionId, Zxid};
 use std::path::Path;
 use wire::{Acls, NodeRecord, StatPersisted, TxnRecord};
 
-/// Remembers what it was fed. Refuses nodes without a parent, as a tree does.
+/// Records what it was fed. Like a tree, it rejects nodes without a parent.
 #[derive(Debug, Default)]
 struct Fed {
     begun: Vec<Begin>,
@@ -139,7 +139,7 @@ fn a_bad_snapshot_makes_way_for_an_older_one() {
     assert!(matches!(seal, Error::Corrupt { damage: Damage::Checksum, .. }));
     assert!(matches!(orphan, Error::Corrupt { damage: Damage::Malformed, .. }));
 
-    // The log that leads from the older one to the newer is gone.
+    // Remove the log between the older and the newer snapshot.
     disk.remove(&in_dir("log.1")).unwrap();
     write_one_by_one(&disk, 5..=5);
     let error = storage_error(recover(&disk));
@@ -148,7 +148,7 @@ fn a_bad_snapshot_makes_way_for_an_older_one() {
     assert!(disk.flip_bit(&in_dir("snapshot.0"), 300));
     let error = storage_error(recover(&disk));
     assert!(matches!(error, Error::NoValidSnapshot { tried: 3, .. }), "{error}");
-    // A disk that cannot read says nothing about a snapshot.
+    // A read error does not mean that a snapshot is invalid.
     disk.fail_after(Operation::Read, 4);
     assert!(matches!(storage_error(recover(&disk)), Error::Io { .. }));
 }
@@ -239,7 +239,8 @@ fn the_reference_s_directory_is_restored() {
 const OPERATIONS: [Operation; 5] =
     [Operation::Read, Operation::Write, Operation::Sync, Operation::Name, Operation::SyncDir];
 
-/// A server's life on a bad disk: what it has appended and what it was promised.
+/// A simulated server on a faulty disk. Tracks which records were appended and which were reported
+/// as durable.
 struct Life {
     disk: SimulatedDisk,
     rng: Rng,
@@ -249,9 +250,9 @@ struct Life {
     sizes: Vec<usize>,
     /// How many of them are durable.
     synced: usize,
-    /// What is to be done ahead of the log, beside it.
+    /// The pending background preallocation plan.
     ahead: Option<AheadPlan>,
-    /// How many files were begun with a spare.
+    /// How many files were started from a spare.
     spares_used: usize,
 }
 
@@ -309,7 +310,7 @@ impl Life {
         assert!(done.is_ok() || self.log.has_failed());
     }
 
-    /// What a host's thread does at some time after the plan was made.
+    /// Runs the pending plan, as a host's thread would some time after planning.
     fn work_ahead(&mut self) {
         if let Some(plan) = self.ahead.take() {
             self.log.done_ahead(plan.perform(&self.disk));
@@ -320,8 +321,8 @@ impl Life {
         self.disk.contents(&in_dir("new-log.tmp")).is_some()
     }
 
-    /// The process dies, or the power fails as well; the disk then holds what was promised, and
-    /// nothing that was not appended.
+    /// Simulates a process crash or a power failure. Recovery must then find every durable record,
+    /// and nothing that was not appended.
     fn crash(&mut self) -> Result<(), RestoreError<String>> {
         if self.rng.one_in(2) {
             self.disk.crash(&mut self.rng);
@@ -346,7 +347,7 @@ impl Life {
             assert_eq!(*found, payload(index as i64 + 1, self.sizes[index]));
         }
         self.sizes.truncate(found);
-        // What recovery has seen it must see again: it may have been shown to others.
+        // Recovered records must survive another crash, because they may have been sent to peers.
         self.disk.crash(&mut self.rng);
         assert_eq!(recover(&self.disk)?.1.txns.len(), found);
         self.synced = found;
@@ -388,7 +389,7 @@ fn no_failing_disk_makes_a_false_promise() {
     }
 }
 
-/// Without the mark a torn batch may have to be refused; what was synced is never dropped.
+/// Without the mark, recovery may have to refuse a torn batch, but it never drops synced records.
 #[test]
 fn without_a_mark_a_crash_may_stop_a_recovery_but_loses_nothing() {
     let mut refused = 0;
@@ -430,7 +431,7 @@ fn flipped_bits_are_refused_or_reported_never_passed_over() {
             Err(RestoreError::Storage(Error::Corrupt { .. })) => refused += 1,
             Err(error) => panic!("seed {seed}: {error}"),
             Ok((restored, fed)) => {
-                // It cannot be told from a crash; at most what the mark may lag is lost.
+                // Indistinguishable from a torn write. At most the records after the mark are lost.
                 cut += 1;
                 assert!(
                     matches!(&restored.findings[..], [Finding::TornTail { .. }]),

@@ -1,4 +1,4 @@
-//! Truncations and installs that a crash may end anywhere, and what a start makes of the rest.
+//! Tests truncations and installs with a crash at every step, and the recovery that follows.
 
 use super::{Nobody, Truncated};
 use crate::simulated::{MetadataMode, Operation, SimulatedDisk};
@@ -11,7 +11,7 @@ use base::{Rng, SessionId, Zxid};
 use std::path::Path;
 use wire::{Acls, NodeRecord, StatPersisted, TxnRecord};
 
-/// Two histories: a record and a snapshot say by a size and a path whose they are.
+/// Two histories, identified by a record's size and by a path in a snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum History {
     Old = 50,
@@ -36,7 +36,7 @@ fn append(log: &mut TxnLog<SimulatedDisk>, history: History, zxid: i64) -> Resul
     log.commit()
 }
 
-/// A snapshot whose walk ended when `end` was applied.
+/// Writes a snapshot whose tree traversal ended when `end` was applied.
 fn snapshot(
     disk: &SimulatedDisk,
     history: History,
@@ -54,12 +54,12 @@ fn snapshot(
     writer.finish(None, end.map(Zxid)).map(|_| ())
 }
 
-/// What a start finds.
+/// The state that recovery finds.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct State {
     snapshot: Option<i64>,
     path: String,
-    /// Zxids and sizes of the records behind it.
+    /// The zxids and sizes of the records after the snapshot.
     txns: Vec<(i64, usize)>,
 }
 
@@ -68,7 +68,7 @@ impl State {
         self.txns.last().map(|(zxid, _)| *zxid).or(self.snapshot).unwrap()
     }
 
-    /// Whether it is a beginning of that history.
+    /// Whether this state is a prefix of the given history.
     fn is_of(&self, history: History) -> bool {
         self.path == if history == Old { "/old" } else { "/new" }
             && self.txns.iter().all(|(_, size)| *size == history as usize)
@@ -146,8 +146,8 @@ fn disk(mode: MetadataMode) -> SimulatedDisk {
     disk
 }
 
-/// Runs `step` on copies of the disk, each time with another operation that fails, until none
-/// does. After each the power fails, and `check` sees what is left.
+/// Runs `step` on copies of the disk, failing each operation in turn until `step` succeeds. After
+/// each run it simulates a crash and calls `check` on the result.
 fn fail_everywhere(
     step: impl Fn(&SimulatedDisk) -> Result<(), Error>,
     mut check: impl FnMut(&SimulatedDisk, bool),
@@ -163,7 +163,7 @@ fn fail_everywhere(
                     disk.fail_after(operation, skipped);
                     has_failed = step(&disk).is_err();
                     disk.clear_faults();
-                    // A failed operation may have left things as a process that dies would.
+                    // Seed 0 skips the power failure, leaving the state of a crashed process.
                     if seed > 0 {
                         disk.crash(&mut Rng::new(seed * 1000 + skipped));
                     }
@@ -200,7 +200,7 @@ fn section_8_a_truncation_ends_everything_that_leads_further() {
         assert_eq!(names(&disk), left, "{to}");
         assert_eq!(reach(&disk, to).unwrap(), reached);
         assert_eq!(recover(&disk).unwrap().last(), to);
-        // Again, and on.
+        // Truncate again, then append.
         let mut log = self::log(&disk);
         assert_eq!(log.truncate(&dirs(), Zxid(to), read()).unwrap(), Truncated::Done);
         append(&mut log, New, to + 1).unwrap();
@@ -221,14 +221,14 @@ fn section_8_what_is_not_there_is_not_truncated_to() {
         assert!(reach(&disk, to).is_err());
     }
     assert_eq!((names(&disk), recover(&disk).unwrap()), before);
-    // The snapshots that are left begin after it.
+    // The remaining snapshots are all later than the target.
     for name in ["snapshot.0", "snapshot.4", "log.1"] {
         disk.remove(&in_dir(name)).unwrap();
     }
     assert_eq!(truncate(&disk, 6).unwrap(), Truncated::NotThere);
     assert_eq!(truncate(&disk, 8).unwrap(), Truncated::Done);
     assert_eq!(recover(&disk).unwrap().last(), 8);
-    // Damage on the way there.
+    // Corruption before the target.
     let disk = self::disk(MetadataMode::Ordered);
     assert!(disk.flip_bit(&in_dir("log.3"), 8 * 250));
     assert!(disk.flip_bit(&in_dir("snapshot.4"), 8 * 40));
@@ -298,7 +298,7 @@ fn a_crash_within_a_truncation_leaves_a_beginning_from_which_it_can_be_asked_aga
     }
 }
 
-/// As a journal does it.
+/// Installs a snapshot in the same steps as a journal.
 fn install(disk: &SimulatedDisk, at: i64) -> Result<TxnLog<SimulatedDisk>, Error> {
     let mut log = log(disk);
     log.begin_install(&dirs(), Zxid(at), read())?;
@@ -322,11 +322,11 @@ fn a_crash_within_an_install_leaves_the_old_history_or_the_new_and_never_both() 
             assert!(state.is_of(Old) || state.is_of(New), "{at:#x}: {state:?}");
             assert!(has_failed || (state.is_of(New) && state.last() == at + 2));
             if state.is_of(New) {
-                // The start has completed the install: nothing leads into the old history.
+                // Recovery completed the install, so no file of the old history remains.
                 let left = names(disk).replace(&format!("log.{:x}", at + 1), "");
                 assert_eq!(left.trim(), format!("snapshot.{at:x}"));
             }
-            // The leader asks again, from wherever it is.
+            // The leader repeats the install, whatever state the member is in.
             let mut log = install(disk, at).unwrap();
             append(&mut log, New, at + 1).unwrap();
             let expected = State {
@@ -356,7 +356,7 @@ fn a_received_snapshot_that_goes_bad_does_not_let_the_old_history_in() {
     }
 }
 
-/// The reference keeps its old logs when it has received a snapshot.
+/// ZooKeeper keeps its old logs after receiving a snapshot.
 #[test]
 fn logs_that_end_before_a_received_snapshot_are_no_gap() {
     for at in [12, 0x2_0000_0000, 0x2_0000_0007] {
@@ -372,7 +372,7 @@ fn logs_that_end_before_a_received_snapshot_are_no_gap() {
         let state = recover(&disk).unwrap();
         assert!(state.is_of(New));
         assert_eq!((state.snapshot, state.txns.len(), state.last()), (Some(at), 3, next_epoch));
-        // From an older snapshot there is no way over the gap, if it shows.
+        // Replay from an older snapshot fails at the gap, if the gap is detectable.
         assert!(disk.flip_bit(&in_dir(&format!("snapshot.{at:x}")), 8 * 40));
         let is_visible = (at & 0xffff_ffff) != 0;
         let refused = recover(&disk);

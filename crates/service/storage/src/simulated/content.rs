@@ -1,11 +1,11 @@
-//! One file of a simulated disk: what can be read, what would survive, and which sectors differ.
+//! A file on a simulated disk: its cached content, its durable content, and the dirty sectors.
 
 use super::SECTOR_SIZE;
 use base::Rng;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// Bytes in sectors; those that are missing are zeros.
+/// Sparse file content. Missing sectors read as zeros.
 #[derive(Clone, Debug, Default)]
 struct Content {
     len: u64,
@@ -14,14 +14,14 @@ struct Content {
 
 type Sector = [u8; SECTOR_SIZE as usize];
 
-/// A file's two states.
+/// A file's cached and durable state.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Inode {
     cached: Content,
     durable: Content,
     /// Sectors written since the last sync.
     dirty: BTreeSet<u64>,
-    /// The shortest that the file has been since the last sync, if it was cut.
+    /// The file's minimum length since the last sync, if it was truncated.
     cut_to: Option<u64>,
 }
 
@@ -72,18 +72,18 @@ impl Inode {
         self.durable.set_len(self.cached.len);
     }
 
-    /// A sync failed: the pages count as clean although the disk never had them.
+    /// Simulates a failed sync: the pages are marked clean although they never reached the disk.
     pub(super) fn lose_unsynced(&mut self) {
         self.dirty.clear();
     }
 
-    /// Takes the state after a power failure; what was not synced is drawn.
+    /// Simulates a power failure. `rng` decides which unsynced changes survive.
     pub(super) fn crash(&mut self, rng: &mut Rng) {
         let survival = *rng.pick(&SURVIVAL_PERCENT);
         let (dirty, cut_to) = (std::mem::take(&mut self.dirty), self.cut_to.take());
         if let Some(len) = cut_to {
             if !rng.percent(survival.clamp(10, 90)) {
-                // The cut itself did not reach the disk, so nothing written after it may show.
+                // The truncation did not reach the disk, so no later write may be visible.
                 self.cached = self.durable.clone();
                 return;
             }
@@ -102,7 +102,7 @@ impl Inode {
                 self.durable.copy_sector(&self.cached, sector);
             }
         }
-        // Shrinking first wipes what a sector holds beyond the end.
+        // Extend and then shrink, to zero the bytes of a sector beyond the new end.
         self.durable.len = self.cached.len.max(self.durable.len);
         self.durable.set_len(len);
         self.cached = self.durable.clone();
@@ -167,7 +167,7 @@ impl Content {
         self.len = len;
     }
 
-    /// Takes one sector as `other` has it; the length is left to the caller.
+    /// Copies one sector from `other`. The caller sets the length.
     fn copy_sector(&mut self, other: &Content, sector: u64) {
         match other.sectors.get(&sector) {
             Some(bytes) => self.sectors.insert(sector, Arc::clone(bytes)),
@@ -176,5 +176,6 @@ impl Content {
     }
 }
 
-/// How likely an unsynced sector survives a crash: all-or-nothing crashes are common in practice.
+/// The possible chances that an unsynced sector survives a crash. They include 0 and 100, because
+/// all-or-nothing crashes are common in practice.
 const SURVIVAL_PERCENT: [u64; 5] = [0, 100, 10, 50, 90];

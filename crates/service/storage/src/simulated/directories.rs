@@ -1,4 +1,4 @@
-//! Which directories a simulated disk has, and which of them a crash may take.
+//! The directories of a simulated disk, and which of them a crash may lose.
 
 use super::MetadataMode;
 use base::Rng;
@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 pub(super) struct Directories {
     mode: MetadataMode,
     all: BTreeSet<PathBuf>,
-    /// Those whose names are not durable, in the order in which they were made.
+    /// The directories that are not durable yet, in creation order.
     pending: Vec<PathBuf>,
 }
 
@@ -23,7 +23,7 @@ impl Directories {
         self.all.contains(dir)
     }
 
-    /// Makes a directory and those above it.
+    /// Creates a directory and its ancestors.
     pub(super) fn add(&mut self, dir: &Path) {
         let mut new: Vec<PathBuf> =
             dir.ancestors().filter(|dir| !self.all.contains(*dir)).map(Path::to_owned).collect();
@@ -32,7 +32,7 @@ impl Directories {
         self.pending.append(&mut new);
     }
 
-    /// The same, durably.
+    /// Creates a directory and its ancestors durably.
     pub(super) fn install(&mut self, dir: &Path) {
         self.add(dir);
         self.pending.retain(|pending| !dir.starts_with(pending));
@@ -43,7 +43,8 @@ impl Directories {
         self.pending.retain(|new| mode == MetadataMode::Strict && new.parent() != Some(dir));
     }
 
-    /// Gives those that are lost; they take along what is in them.
+    /// Simulates a power failure and returns the lost directories. Their contents are lost with
+    /// them.
     pub(super) fn crash(&mut self, rng: &mut Rng) -> Vec<PathBuf> {
         let pending = std::mem::take(&mut self.pending);
         if pending.is_empty() {

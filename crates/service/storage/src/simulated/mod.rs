@@ -1,9 +1,10 @@
-//! A disk in memory that behaves as badly as a real one may: for tests and for the simulator.
+//! An in-memory disk with the failure modes of a real one, for tests and the simulator.
 //!
-//! Every file has a cached and a durable state, every directory as well. [`SimulatedDisk::crash`]
-//! keeps what was synced and any part of the rest, in sectors of 512 bytes and in any order. Errors
-//! are placed by count, so that a test can try every one; the only randomness is the generator
-//! that is passed in. A directory that is lost takes all with it that was synced in it.
+//! Every file and directory has a cached and a durable state. [`SimulatedDisk::crash`] keeps all
+//! synced data and an arbitrary subset of the rest, in 512-byte sectors and in any order. Errors
+//! are injected by operation count, so that a test can try every position. The only randomness is
+//! the generator that the caller passes in. If a directory is lost, so is everything in it, even
+//! synced files.
 
 mod content;
 mod directories;
@@ -23,10 +24,10 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// What a sector of a simulated disk holds: the unit that is written whole or not at all.
+/// The sector size of a simulated disk in bytes: the unit that is written atomically.
 pub const SECTOR_SIZE: u64 = 512;
 
-/// Kinds of operation, for counting and for failing them.
+/// The kinds of operation, for counting and fault injection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Operation {
     /// `read_at`.
@@ -41,12 +42,12 @@ pub enum Operation {
     SyncDir,
 }
 
-/// How many operations were asked for, failed ones included.
+/// The number of operations requested, including those that failed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counters {
     /// Reads.
     pub reads: u64,
-    /// Writes, allocations and cuts.
+    /// Writes, allocations and truncations.
     pub writes: u64,
     /// Bytes in those writes.
     pub bytes_written: u64,
@@ -58,7 +59,7 @@ pub struct Counters {
     pub dir_syncs: u64,
 }
 
-/// A disk in memory. Cloning it gives another handle of the same disk; see [`SimulatedDisk::fork`].
+/// An in-memory disk. A clone is another handle to the same disk; see also [`SimulatedDisk::fork`].
 #[derive(Clone, Debug)]
 pub struct SimulatedDisk {
     state: Arc<Mutex<State>>,
@@ -79,14 +80,14 @@ struct State {
     names: Names,
     dirs: Directories,
     inode_next: u64,
-    /// Counts crashes: handles of before one are dead.
+    /// The number of crashes. Handles opened before a crash are invalid.
     generation: u64,
     capacity: Option<u64>,
-    /// Whether nothing can be opened.
+    /// Whether the open file limit is reached.
     lacks_files: bool,
-    /// Directories that are other disks' roots.
+    /// Mount points of other disks.
     mounts: Vec<PathBuf>,
-    /// Operations that will fail, each with how many of its kind go well before.
+    /// The injected faults, each with the number of operations of its kind that succeed first.
     faults: Vec<(Operation, u64)>,
     counters: Counters,
 }
@@ -122,8 +123,8 @@ impl SimulatedDisk {
         SimulatedDisk { state: Arc::new(Mutex::new(self.lock().clone())) }
     }
 
-    /// Power fails: unsynced sectors, lengths and names survive or not as `rng` says, planned
-    /// faults are forgotten, and open files are dead.
+    /// Simulates a power failure. `rng` decides which unsynced sectors, lengths and names survive.
+    /// Injected faults are cleared, and open files become invalid.
     pub fn crash(&self, rng: &mut Rng) {
         let mut state = self.lock();
         state.names.crash(rng);
@@ -139,36 +140,37 @@ impl SimulatedDisk {
         state.faults.clear();
     }
 
-    /// The next operation of that kind, after `skipped` good ones, fails with EIO. A sync that
-    /// fails loses what it was to make durable, although it can still be read.
+    /// Makes an operation of this kind fail with EIO after `skipped` successful ones. After a
+    /// failed sync the unsynced data is still readable, but later syncs do not make it durable.
     pub fn fail_after(&self, operation: Operation, skipped: u64) {
         self.lock().faults.push((operation, skipped));
     }
 
-    /// Forgets the failures that are planned. A crash does so as well.
+    /// Clears the injected faults, as a crash also does.
     pub fn clear_faults(&self) {
         self.lock().faults.clear();
     }
 
-    /// Limits the sum of all files' lengths, in bytes: beyond it writes fail with ENOSPC.
+    /// Limits the total size of all files, in bytes. Writes beyond the limit fail with ENOSPC.
     pub fn set_capacity(&self, capacity: Option<u64>) {
         self.lock().capacity = capacity;
     }
 
-    /// Whether the process has as many open files as it may: nothing can be opened then, not even a
-    /// directory for its sync.
+    /// Simulates reaching the open file limit. Nothing can then be opened, not even a directory to
+    /// sync it.
     pub fn set_lack_of_files(&self, lacks: bool) {
         self.lock().lacks_files = lacks;
     }
 
-    /// Makes a directory the root of another disk: no file can be renamed into it or out of it.
+    /// Makes a directory the mount point of another disk, so that no file can be renamed into or
+    /// out of it.
     pub fn mount(&self, dir: &Path) {
         let mut state = self.lock();
         state.dirs.install(dir);
         state.mounts.push(dir.to_owned());
     }
 
-    /// How many operations there were.
+    /// The operation counts so far.
     #[must_use]
     pub fn counters(&self) -> Counters {
         self.lock().counters
@@ -181,7 +183,7 @@ impl SimulatedDisk {
         state.inode_mut(inode).flip_bit(bit)
     }
 
-    /// Puts a durable file there, with its directories: a fixture.
+    /// Creates a durable file and its directories, as a test fixture.
     pub fn install(&self, path: &Path, bytes: &[u8]) {
         let mut state = self.lock();
         if let Some(dir) = path.parent() {
@@ -192,7 +194,7 @@ impl SimulatedDisk {
         state.names.install(path, inode);
     }
 
-    /// The whole of a file as it can be read now; `None` if it is missing.
+    /// The current readable contents of a file; `None` if it is missing.
     #[must_use]
     pub fn contents(&self, path: &Path) -> Option<Vec<u8>> {
         let state = self.lock();
@@ -310,7 +312,8 @@ impl SimulatedFile {
         Ok(state)
     }
 
-    /// The state, with a write of `bytes` bytes counted and space for a length of `len` found.
+    /// Locks the state, counts a write of `bytes` bytes, and checks that there is space for a
+    /// length of `len`.
     fn writing(&self, bytes: u64, len: u64) -> io::Result<MutexGuard<'_, State>> {
         let mut state = self.live()?;
         if !self.writable {
@@ -365,7 +368,7 @@ impl DiskFile for SimulatedFile {
     }
 
     fn another(&self) -> io::Result<SimulatedFile> {
-        self.live()?.open()?; // a handle of before a crash is good for nothing
+        self.live()?.open()?; // fails for a handle opened before a crash
         let (state, inode) = (Arc::clone(&self.state), self.inode);
         Ok(SimulatedFile { state, inode, writable: self.writable, generation: self.generation })
     }
@@ -382,7 +385,7 @@ impl DiskFile for SimulatedFile {
 
 impl State {
     fn inode_mut(&mut self, inode: u64) -> &mut Inode {
-        // Removed files stay while handles may use them; only a crash collects them.
+        // Removed files are kept because handles may still use them. Only a crash frees them.
         Arc::make_mut(self.inodes.get_mut(&inode).expect("inodes of live handles are kept"))
     }
 
@@ -401,7 +404,7 @@ impl State {
         self.names.inodes().map(|inode| self.inodes[&inode].len()).sum()
     }
 
-    /// Counts an operation; an error if its turn to fail has come.
+    /// Counts an operation, and returns an error if an injected fault is due.
     fn count(&mut self, operation: Operation, bytes: u64) -> io::Result<()> {
         let counters = &mut self.counters;
         match operation {
@@ -430,6 +433,6 @@ impl State {
     }
 }
 
-/// Linux's numbers, so that messages read as in production.
+/// Linux error numbers, so that messages look as they do in production.
 const EIO: i32 = 5;
 const EMFILE: i32 = 24;

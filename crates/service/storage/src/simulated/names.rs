@@ -1,10 +1,10 @@
-//! The directories of a simulated disk: which names can be seen, and which would survive.
+//! The directory entries of a simulated disk: which are visible, and which are durable.
 
 use base::Rng;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-/// How unsynced changes of names survive a crash.
+/// How unsynced directory changes survive a crash.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum MetadataMode {
     /// As with ext4 and XFS: changes reach the disk in order, so that a crash keeps a prefix of
@@ -16,7 +16,7 @@ pub enum MetadataMode {
     Strict,
 }
 
-/// Names and the changes that are not durable.
+/// The directory entries, and the changes that are not durable yet.
 #[derive(Clone, Debug)]
 pub(super) struct Names {
     mode: MetadataMode,
@@ -104,7 +104,7 @@ impl Names {
         self.cached = self.durable.clone();
     }
 
-    /// A directory is gone, with all names in it and below.
+    /// Removes all entries in and below a lost directory.
     pub(super) fn forget_below(&mut self, dir: &Path) {
         for names in [&mut self.cached, &mut self.durable] {
             names.retain(|path, _| !path.starts_with(dir));

@@ -1,4 +1,5 @@
-//! The simulated disk keeps what was synced, may lose the rest, and fails where it is told to.
+//! Tests that the simulated disk keeps synced data, may lose the rest, and fails at injected
+//! faults.
 
 use super::{MetadataMode, Operation, SimulatedDisk};
 use crate::{Disk, DiskFile, make_dir};

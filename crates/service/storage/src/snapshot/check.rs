@@ -1,4 +1,5 @@
-//! The quick check: is a snapshot worth reading? It looks at a few bytes, as ZooKeeper does.
+//! The quick check of whether a snapshot is worth reading. Like ZooKeeper's, it looks at only a few
+//! bytes.
 
 use super::xerial::MAGIC;
 use crate::error::At;
@@ -7,7 +8,8 @@ use crate::{Disk, DiskFile, Error};
 use std::io;
 use std::path::Path;
 
-/// Whether the file is not obviously cut short: plain ones end in a seal, others have their magic.
+/// Whether the file is not obviously truncated: an uncompressed snapshot must end in the end
+/// marker, and a compressed one must start with its magic number.
 ///
 /// # Errors
 /// [`Error::Io`].
@@ -29,8 +31,8 @@ impl Compression {
     /// How many of a file's first bytes [`Compression::of`] needs.
     pub const BEGINNING_SIZE: usize = MAGIC.len();
 
-    /// The compression of a snapshot that begins with these bytes. Operators rename files, and a stream
-    /// has no name.
+    /// Detects a snapshot's compression from its first bytes. The name is not enough, because
+    /// operators rename files and a stream has no name.
     #[must_use]
     pub fn of(beginning: &[u8]) -> Compression {
         if beginning.starts_with(&GZIP_MAGIC) {

@@ -1,8 +1,9 @@
-//! Snapshots: `snapshot.<zxid>` files of sessions, access lists and nodes, sealed by checksums.
+//! Snapshots: checksummed `snapshot.<zxid>` files of sessions, ACLs and nodes.
 //!
-//! A stream of a header, the sessions, the access lists, the nodes in pre-order, "/", a seal, and
-//! then, each with a seal of its own, the digest and the last zxid. A seal is the Adler-32 of all
-//! that was before it, and "/". The whole stream may be compressed.
+//! A snapshot consists of a header, the sessions, the ACLs, the nodes in pre-order, "/" and a
+//! checksum. The digest and the last zxid follow, each with its own checksum. Each checksum (a
+//! `seal` in the code) is the Adler-32 of all preceding bytes, followed by "/". The whole stream
+//! may be compressed.
 
 mod check;
 mod reader;
@@ -18,12 +19,13 @@ pub use writer::{SnapshotWriter, WrittenSnapshot};
 
 use base::Zxid;
 
-/// A tree's digest, and when it was that.
+/// A tree's digest, and the zxid at which it was computed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SnapshotDigest {
-    /// The last transaction applied before it was taken.
+    /// The last transaction applied before the digest was computed.
     pub zxid: Zxid,
-    /// How it is computed; 2. Older ones are text and cannot be compared.
+    /// The digest algorithm's version, currently 2. Digests of older versions are text and cannot
+    /// be compared.
     pub version: i32,
     /// The sum over all nodes; zero for a version below 2.
     pub tree: u64,
@@ -32,18 +34,18 @@ pub struct SnapshotDigest {
 /// What follows the nodes. Files of old servers lack one part or both.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SnapshotTrailer {
-    /// The digest at the end of the walk over the tree.
+    /// The digest at the end of the tree traversal.
     pub digest: Option<SnapshotDigest>,
-    /// The last transaction that was applied at the end of that walk.
+    /// The last transaction applied at the end of the tree traversal.
     pub last_zxid: Option<Zxid>,
 }
 
 impl SnapshotTrailer {
-    /// The last transaction of which something may be in the snapshot, as far as it says.
+    /// The last transaction whose effects may be in the snapshot, if the trailer records it.
     pub(crate) fn end(&self) -> Option<Zxid> {
         self.last_zxid.max(self.digest.map(|digest| digest.zxid))
     }
 }
 
-/// Follows every seal's checksum; also ends the nodes.
+/// The marker that follows every checksum and also ends the nodes.
 const END_MARK: &str = "/";

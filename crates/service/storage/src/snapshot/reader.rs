@@ -1,8 +1,9 @@
-//! Reading a snapshot item by item, with every seal checked before the trailer is given.
+//! Reads a snapshot item by item, and verifies every checksum before returning the trailer.
 //!
-//! A consumer must not trust the items before [`SnapshotItem::End`] has come: the first seal stands
-//! behind all of them. Old files lack the digest, the last zxid or both; which are there is seen
-//! from what is left of the file, also for the pair of options that ZooKeeper cannot tell apart.
+//! A consumer must not trust the items until it has received [`SnapshotItem::End`], because the
+//! first checksum follows all of them. Old files lack the digest, the last zxid or both. The reader
+//! infers which are present from the remaining length, even for the two combinations that ZooKeeper
+//! cannot distinguish.
 
 use super::source::Source;
 use super::{END_MARK, SnapshotDigest, SnapshotTrailer};
@@ -14,16 +15,16 @@ use std::io;
 use std::path::{Path, PathBuf};
 use wire::{Acls, NodeRecord, SnapshotHeader, StatPersisted};
 
-/// What a snapshot consists of, in the order of the file.
+/// The items of a snapshot, in file order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SnapshotItem<'a> {
-    /// A session and its time-out in ms.
+    /// A session and its timeout in ms.
     Session(SessionId, i32),
-    /// An access list and its id.
+    /// An ACL and its id.
     Acl(i64, Acls<'a>),
     /// A node; the root is the first and has the empty path.
     Node(NodeRecord<'a>),
-    /// All seals were good. Nothing comes after it.
+    /// All checksums were valid. This is the last item.
     End(SnapshotTrailer),
 }
 
@@ -37,14 +38,15 @@ pub struct SnapshotReader<D: Disk> {
 
 #[derive(Clone, Copy, Debug)]
 enum Section {
-    /// So many are left.
+    /// The number of sessions left to read.
     Sessions(usize),
     Acls(usize),
     Nodes,
     Ended,
 }
 
-/// An item by its size, so that it can be borrowed from the window after the window was filled.
+/// The kind and size of the next item, so that it can be borrowed from the window once the window
+/// is filled.
 enum Next {
     Session,
     Acl(usize),
@@ -128,7 +130,7 @@ impl<D: Disk> SnapshotReader<D> {
         }
     }
 
-    /// Goes past an access list and gives its size. Its length is known only by decoding it.
+    /// Consumes an ACL and returns its size, which can only be determined by decoding it.
     fn measure_acl(&mut self) -> Result<usize, Error> {
         let mut size = ACL_SIZE_MIN;
         loop {
@@ -151,7 +153,7 @@ impl<D: Disk> SnapshotReader<D> {
         }
     }
 
-    /// Goes past a node and gives its size; `None` at the end of the nodes.
+    /// Consumes a node and returns its size; `None` at the end of the nodes.
     fn measure_node(&mut self) -> Result<Option<usize>, Error> {
         let path_len = self.length_at(0)?;
         let data_at = 4 + path_len;
@@ -167,7 +169,7 @@ impl<D: Disk> SnapshotReader<D> {
         Ok(Some(size))
     }
 
-    /// Reads the seals and what they seal, as far as the file goes.
+    /// Verifies the first checksum, then reads and verifies the trailer fields that are present.
     fn trailer(&mut self) -> Result<SnapshotTrailer, Error> {
         self.seal()?;
         let mut trailer = SnapshotTrailer::default();
@@ -224,7 +226,7 @@ impl<D: Disk> SnapshotReader<D> {
         Ok(())
     }
 
-    /// How many bytes are left, as far as it matters.
+    /// The number of remaining bytes, capped at `LEFT_MAX`.
     fn left(&mut self) -> Result<usize, Error> {
         self.fill(LEFT_MAX)?;
         Ok(self.source.ready().len().min(LEFT_MAX))
@@ -247,7 +249,7 @@ impl<D: Disk> SnapshotReader<D> {
         Ok(value)
     }
 
-    /// The length field `at` bytes from here; null counts as empty.
+    /// Reads the length field `at` bytes after the current position. Null counts as empty.
     fn length_at(&mut self, at: usize) -> Result<usize, Error> {
         self.need(at + 4)?;
         match Reader::new(&self.source.ready()[at..]).int() {
@@ -284,7 +286,7 @@ fn decode_node<'a>(r: &mut Reader<'a>) -> Result<NodeRecord<'a>, jute::Error> {
     })
 }
 
-/// The disk's errors stay the disk's; the decompressors' mean damage.
+/// Converts an I/O error: decompression errors mean corruption, and disk errors stay I/O errors.
 fn failed(path: &Path, offset: u64, error: io::Error) -> Error {
     let is_damage = matches!(
         error.kind(),
@@ -301,10 +303,10 @@ fn failed(path: &Path, offset: u64, error: io::Error) -> Error {
 const SESSION_SIZE: usize = 12;
 /// An id and a count.
 const ACL_SIZE_MIN: usize = 12;
-/// A node's id of an access list, and its stat.
+/// A node's ACL id and stat.
 const NODE_FIXED_SIZE: usize = 68;
 /// A checksum and "/" as a string.
 const SEAL_SIZE: usize = 13;
 const LAST_ZXID_SIZE: usize = 8;
-/// More bytes than any trailer whose size decides anything.
+/// An upper bound on the trailer sizes that the reader must distinguish.
 const LEFT_MAX: usize = 64;

@@ -1,4 +1,4 @@
-//! A snapshot's uncompressed bytes, through a window that grows only with what is really there.
+//! Reads a snapshot's uncompressed bytes through a window that grows only as data actually arrives.
 
 use super::xerial::Decompressor;
 use crate::{Compression, DiskFile};
@@ -6,17 +6,17 @@ use flate2::bufread::MultiGzDecoder;
 use simd_adler32::Adler32;
 use std::io::{self, BufReader, Read};
 
-/// The window, and the checksum of all that went through it.
+/// The read window, and the running checksum of the consumed bytes.
 pub(super) struct Source<F> {
     stream: Stream<F>,
     window: Vec<u8>,
-    /// How many bytes of the window were read. The rest is room for the next read.
+    /// How many bytes of the window are filled. The rest is space for the next read.
     filled: usize,
     /// The stream's offset of the window's first byte.
     window_at: u64,
-    /// How many bytes of the window were taken.
+    /// How many bytes of the window have been consumed.
     done: usize,
-    /// What of the window is in the checksum; at most `done`.
+    /// How many bytes of the window are included in the checksum; at most `done`.
     hashed: usize,
     checksum: Adler32,
     ended: bool,
@@ -76,7 +76,7 @@ impl<F: DiskFile> Source<F> {
         u64::from(self.checksum.finish())
     }
 
-    /// Reads until `size` bytes are at hand or the stream ends; says which.
+    /// Reads until `size` bytes are available. Returns false if the stream ends first.
     pub(super) fn fill(&mut self, size: usize) -> io::Result<bool> {
         if self.ready().len() >= size {
             return Ok(true);

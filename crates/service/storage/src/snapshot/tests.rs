@@ -1,4 +1,4 @@
-//! The snapshot's bytes in every form, and that no damage gets past the seals.
+//! Tests the snapshot format in all its variants, and that the checksums detect all corruption.
 
 use super::{SnapshotDigest, SnapshotItem, SnapshotReader, SnapshotTrailer, SnapshotWriter};
 use super::{looks_complete, newest_valid};
@@ -12,7 +12,7 @@ use wire::{Acl, NodeRecord, StatPersisted};
 
 const METHODS: [Compression; 3] = [Compression::None, Compression::Gzip, Compression::Snappy];
 
-/// What a snapshot holds, owned.
+/// An owned copy of a snapshot's contents.
 #[derive(Clone, Debug, Default, PartialEq)]
 struct Contents {
     sessions: Vec<(i64, i32)>,
@@ -233,7 +233,7 @@ fn no_flipped_bit_and_no_cut_goes_unseen() {
             let flipped = disk.fork();
             assert!(flipped.flip_bit(&path, bit));
             if let Ok(contents) = read(&flipped, &path, method) {
-                // Containers have bytes that say nothing: gzip's header, snappy's versions.
+                // Some container bytes are insignificant: gzip's header and snappy's versions.
                 assert!(method != Compression::None, "bit {bit}");
                 assert_eq!(contents, empty_database());
             }
@@ -241,7 +241,7 @@ fn no_flipped_bit_and_no_cut_goes_unseen() {
         for len in 0..whole.len() {
             disk.install(&path, &whole[..len]);
             match read(&disk, &path, method) {
-                // Whole up to a seal, it cannot be told from an older server's file.
+                // A file cut right after a checksum looks like an older server's file.
                 Ok(contents) => assert_eq!(contents.nodes, empty_database().nodes),
                 Err(Error::Corrupt { path: named, .. }) => assert_eq!(named, path),
                 Err(error) => panic!("{error}"),
@@ -289,7 +289,7 @@ fn a_snapshot_has_its_name_only_when_it_is_durable() {
     assert!((10..110).contains(&finished), "{finished}");
 }
 
-/// Takes more than one write.
+/// Contents that need more than one write.
 fn large_enough() -> Contents {
     let mut contents = empty_database();
     let mut rng = Rng::new(1);
@@ -341,7 +341,7 @@ fn a_snapshot_that_fails_leaves_the_space_to_the_log() {
             writer.node(&node(String::new(), None)).unwrap();
             writer
         };
-        // In the middle, then at its very end.
+        // Fail in the middle, then at the very end.
         let mut writer = begin();
         let written = (0..20).try_for_each(|n| writer.node(&node(format!("/{n}"), Some(&data))));
         assert!(written.is_err());

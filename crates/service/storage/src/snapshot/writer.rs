@@ -1,9 +1,10 @@
-//! Writing a snapshot as a stream: the tree is walked while others change it, nothing is kept.
+//! Writes a snapshot as a stream. The tree is traversed while it is being modified, and is not
+//! copied.
 //!
-//! The file has its name only once it is whole and durable: it is written under a temporary name,
-//! synced, renamed, and the directory is synced. ZooKeeper does that only sometimes; what is found
-//! afterwards is the same. One that fails is removed at once: on a full disk it holds the very
-//! space that the log needs next.
+//! The file gets its final name only once it is complete and durable: it is written under a
+//! temporary name, synced and renamed, and then the directory is synced. ZooKeeper does this only
+//! in some cases, but the resulting file is the same. A failed snapshot is removed immediately,
+//! because on a full disk it holds the space that the log needs next.
 
 use super::xerial::Compressor;
 use super::{END_MARK, SnapshotDigest};
@@ -27,9 +28,9 @@ pub struct WrittenSnapshot {
     pub len: u64,
 }
 
-/// Writes one snapshot: sessions, access lists, nodes, in this order and each even if there are
-/// none; then [`SnapshotWriter::finish`]. After an error its file is gone. Dropped before the end
-/// it leaves one that no reader takes for a snapshot and that the next start removes.
+/// Writes one snapshot. Write the sessions, ACLs and nodes in this order, including empty sections,
+/// and then call [`SnapshotWriter::finish`]. After an error the file is removed. A writer that is
+/// dropped unfinished leaves a temporary file, which readers ignore and the next start removes.
 pub struct SnapshotWriter<D: Disk> {
     disk: D,
     dir: PathBuf,
@@ -50,7 +51,7 @@ enum Section {
 }
 
 impl<D: Disk> SnapshotWriter<D> {
-    /// Begins a snapshot in `dir`. `zxid` is what is applied now, before the walk.
+    /// Starts a snapshot in `dir`. `zxid` is the last transaction applied before the traversal.
     ///
     /// # Errors
     /// [`Error::Io`].
@@ -76,7 +77,7 @@ impl<D: Disk> SnapshotWriter<D> {
         })
     }
 
-    /// All global sessions with their time-outs in ms.
+    /// Writes all global sessions with their timeouts in ms.
     ///
     /// # Errors
     /// [`Error::Io`].
@@ -94,7 +95,7 @@ impl<D: Disk> SnapshotWriter<D> {
         Ok(())
     }
 
-    /// All access lists with their ids, but for the open one (-1).
+    /// Writes all ACLs with their ids, except the open ACL (-1).
     ///
     /// # Errors
     /// [`Error::Io`].
@@ -113,7 +114,8 @@ impl<D: Disk> SnapshotWriter<D> {
         Ok(())
     }
 
-    /// One node; parents before children, the root first and with the empty path.
+    /// Writes one node. Parents must precede their children, and the root is first, with the empty
+    /// path.
     ///
     /// # Errors
     /// [`Error::Io`].
@@ -124,14 +126,14 @@ impl<D: Disk> SnapshotWriter<D> {
         self.spill_if_large()
     }
 
-    /// Where a caller that may not wait for the disk while it looks at the tree encodes nodes, one
-    /// after the other; to be followed by [`SnapshotWriter::write`].
+    /// Returns the buffer into which nodes can be encoded directly, for a caller that must not
+    /// block on the disk while it accesses the tree. Call [`SnapshotWriter::write`] afterwards.
     pub fn nodes(&mut self) -> &mut Vec<u8> {
         self.enter(Section::Nodes, Section::Nodes);
         &mut self.pending
     }
 
-    /// Writes what has gathered, once that is worth it.
+    /// Writes the buffer if it is large enough.
     ///
     /// # Errors
     /// [`Error::Io`].
@@ -139,8 +141,8 @@ impl<D: Disk> SnapshotWriter<D> {
         self.spill_if_large()
     }
 
-    /// Ends it and makes it durable under its name. `digest` and `last_zxid` are those of now,
-    /// after the walk; `None` where the server's options say so.
+    /// Completes the snapshot and makes it durable under its final name. `digest` and `last_zxid`
+    /// are the values after the traversal, or `None` if the server's options disable them.
     ///
     /// # Errors
     /// [`Error::Io`].
@@ -153,7 +155,7 @@ impl<D: Disk> SnapshotWriter<D> {
         let (disk, temporary) = (self.disk.clone(), self.temporary.clone());
         let written = self.end(digest, last_zxid);
         if written.is_err() {
-            let _ = disk.remove(&temporary); // it may have its name already, and then counts
+            let _ = disk.remove(&temporary); // if already renamed, it stays valid
         }
         written
     }
@@ -182,13 +184,13 @@ impl<D: Disk> SnapshotWriter<D> {
         Ok(WrittenSnapshot { path: self.path, len })
     }
 
-    /// The name that it will have.
+    /// The snapshot's final path.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// Gives up and removes what was written.
+    /// Abandons the snapshot and removes its temporary file.
     ///
     /// # Errors
     /// [`Error::Io`].
@@ -217,7 +219,7 @@ impl<D: Disk> SnapshotWriter<D> {
         let written = self.sink.write(&self.pending).at(&self.temporary);
         self.pending.clear();
         if written.is_err() {
-            let _ = self.disk.remove(&self.temporary); // the first error is the one to tell
+            let _ = self.disk.remove(&self.temporary); // report the original error
         }
         written
     }
@@ -231,8 +233,8 @@ impl<D: Disk> std::fmt::Debug for SnapshotWriter<D> {
 
 /// Compresses and writes.
 ///
-/// What is written is synced every now and then: a hundred megabytes left to the last sync would
-/// keep the transaction log's own syncs waiting for a tenth of a second.
+/// The output is synced periodically: leaving a hundred megabytes to the final sync would block the
+/// transaction log's syncs for a tenth of a second.
 struct Sink<F> {
     out: Output<F>,
     encoder: Encoder,
@@ -242,7 +244,7 @@ struct Output<F> {
     file: F,
     /// The offset of the next write.
     offset: u64,
-    /// All before it is synced.
+    /// Everything before this offset is synced.
     synced: u64,
 }
 
@@ -295,7 +297,7 @@ impl<F: DiskFile> Sink<F> {
         }
     }
 
-    /// Writes the rest and syncs; gives the file's length.
+    /// Writes the remaining output, syncs, and returns the file's length.
     fn finish(mut self) -> io::Result<u64> {
         let rest = match self.encoder {
             Encoder::Plain => Vec::new(),
@@ -320,8 +322,8 @@ fn count(n: usize) -> i32 {
     i32::try_from(n).expect("counts are bounded by memory far below 2^31")
 }
 
-/// How much is gathered before it is written, in bytes: little enough to be in the cache still
-/// when it is summed up and copied.
+/// How many bytes are buffered before a write: few enough to still be in the CPU cache when they
+/// are checksummed and copied.
 const SPILL_SIZE: usize = 128 << 10;
-/// How much is written before it is synced, in bytes: about what a disk takes in a millisecond.
+/// How many bytes are written between syncs: about as many as a disk writes in a millisecond.
 const UNSYNCED_MAX: u64 = 512 << 10;

@@ -1,18 +1,19 @@
-//! The container of the snappy-java library: a header of its own, then blocks with their lengths.
+//! The container format of the snappy-java library: a header, followed by length-prefixed blocks.
 //!
-//! Eight bytes of magic, the version and the oldest compatible version, then for each block of up
-//! to 32 KiB its compressed length and a raw snappy block. Where a length is due the header may be
-//! repeated: streams that were joined. It has nothing to do with snappy's own framing format.
+//! The header has eight magic bytes, the version and the oldest compatible version. Each block of
+//! up to 32 KiB is stored as its compressed length and a raw snappy block. In concatenated streams,
+//! another header may appear in place of a length. The format is unrelated to snappy's own framing
+//! format.
 
 use std::io::{self, BufRead, Read};
 
 /// The first bytes of every stream.
 pub(super) const MAGIC: [u8; 8] = [0x82, b'S', b'N', b'A', b'P', b'P', b'Y', 0];
 
-/// Cuts a stream into blocks and compresses them.
+/// Splits a stream into blocks and compresses them.
 pub(super) struct Compressor {
     encoder: snap::raw::Encoder,
-    /// Less than a block.
+    /// The current partial block.
     block: Vec<u8>,
     compressed: Vec<u8>,
     output: Vec<u8>,
@@ -31,7 +32,7 @@ impl Compressor {
         }
     }
 
-    /// What is ready for the file; the caller empties it.
+    /// The output that is ready to be written. The caller clears it.
     pub(super) fn output(&mut self) -> &mut Vec<u8> {
         &mut self.output
     }
@@ -70,7 +71,7 @@ pub(super) struct Decompressor<R> {
     decoder: snap::raw::Decoder,
     compressed: Vec<u8>,
     block: Vec<u8>,
-    /// How many bytes of the block were taken.
+    /// How many bytes of the block have been consumed.
     done: usize,
 }
 
@@ -90,7 +91,7 @@ impl<R: BufRead> Decompressor<R> {
         })
     }
 
-    /// False at the end of the stream.
+    /// Decompresses the next block. Returns false at the end of the stream.
     fn next_block(&mut self) -> io::Result<bool> {
         let len = loop {
             if self.input.fill_buf()?.is_empty() {
@@ -108,7 +109,7 @@ impl<R: BufRead> Decompressor<R> {
         };
         let len = u64::try_from(len).map_err(|_| invalid("a block's length is negative"))?;
         self.compressed.clear();
-        // Grows with what is there, whatever the length claims.
+        // The buffer grows with the actual data, not with the untrusted length.
         (&mut self.input).take(len).read_to_end(&mut self.compressed)?;
         check(self.compressed.len() as u64 == len, "a block is cut short")?;
         let size = snap::raw::decompress_len(&self.compressed)?;
@@ -150,9 +151,9 @@ fn invalid(what: &'static str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, what)
 }
 
-/// Of the container, and the oldest that its readers must know.
+/// The container version, which is also written as the oldest compatible version.
 const VERSION: i32 = 1;
 /// The library's default, in bytes.
 const BLOCK_SIZE: usize = 32 * 1024;
-/// Three bytes of a raw block stand for 64 at most.
+/// The maximum expansion ratio: three bytes of a raw block decode to at most 64.
 const EXPANSION_MAX: usize = 22;

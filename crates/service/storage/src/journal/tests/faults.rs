@@ -1,5 +1,5 @@
-//! A fixed life of a journal with every single operation of the disk failing, the disk full at
-//! every length, and every byte flipped.
+//! Runs a fixed workload with each disk operation failing in turn, with the disk full at many
+//! sizes, and with a bit flipped in every byte.
 
 use super::super::{Journal, Record, Refusal, read_journal};
 use super::model::Model;
@@ -12,14 +12,15 @@ use crate::{Disk, DiskFile, Error};
 use base::{Lsn, Rng, Zxid};
 use std::path::Path;
 
-/// Appends, rolls, truncations, compactions, syncs of both kinds and segments made ahead.
+/// The workload: appends, rollovers, truncations, compactions, inline and background syncs, and
+/// preallocated segments.
 fn life() -> Vec<Step> {
     let mut rng = Rng::new(20);
     let step = |_| (rng.below(u64::from(KINDS)) as u8, rng.below(1 << 16) as u16);
     (0..160).map(step).collect()
 }
 
-/// Lives until something fails; whether something did.
+/// Runs the workload until a step fails. Returns whether one did.
 fn live(run: &mut Run) -> bool {
     for step in life() {
         if let Err(error) = run.step(step) {
@@ -43,7 +44,8 @@ fn every_operation_may_fail_and_every_step_crash() {
                 let has_failed = live(&mut run);
                 disk.clear_faults();
                 if skipped % 2 == 0 {
-                    // Only the process ends; what the disk never got can still be read.
+                    // Only the process crashes, so data that never reached the disk is still
+                    // readable.
                     run.restart();
                 }
                 run.crash(&mut Rng::new(skipped));
@@ -56,7 +58,7 @@ fn every_operation_may_fail_and_every_step_crash() {
     assert!(failures > 200, "{failures} failures are too few to prove anything");
 }
 
-/// How many operations of that kind the life takes.
+/// How many operations of this kind the workload performs.
 fn count_of(operation: Operation) -> u64 {
     let mut run = Run::new(disk()).unwrap_or_else(|error| panic!("{error}"));
     assert!(!live(&mut run));
@@ -213,7 +215,7 @@ fn a_lost_or_stray_write_before_the_mark_is_refused() {
     let mut file = zeroed.open_rw(&segment(1)).unwrap();
     file.write_at(512, &[0; 512]).unwrap();
     assert!(recover(&zeroed).is_err(), "a sector that never came");
-    // A record of the same length, good by itself, from elsewhere in the same segment.
+    // Overwrite a record with a valid one of the same length from elsewhere in the segment.
     let mut places = Vec::new();
     read_journal(&disk, Path::new(DIR), None, |item| {
         if matches!(item.record, Record::Entry { .. }) {
@@ -230,7 +232,7 @@ fn a_lost_or_stray_write_before_the_mark_is_refused() {
     assert!(error.contains("belongs elsewhere"), "{error}");
 }
 
-/// Ten entries that are durable, and a batch over many sectors that a crash met.
+/// A disk with ten durable entries and a multi-sector batch interrupted by a crash.
 fn torn_disk(seed: u64) -> SimulatedDisk {
     let disk = disk();
     let mut journal = opened(&disk);
@@ -246,7 +248,7 @@ fn torn_disk(seed: u64) -> SimulatedDisk {
     disk
 }
 
-/// All that a journal holds.
+/// Recovers the journal and returns its full contents.
 fn kept(disk: &SimulatedDisk) -> Model {
     let recovered = Journal::recover(disk.clone(), DIR, IDENTITY, OPTIONS);
     let mut journal = recovered.unwrap_or_else(|error| panic!("{error}")).journal;

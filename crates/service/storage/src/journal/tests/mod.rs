@@ -1,4 +1,4 @@
-//! The journal over a disk that fails, tears and flips, against a model of what it must hold.
+//! Tests the journal against a model, on a disk with failures, torn writes and bit flips.
 
 mod faults;
 mod model;
@@ -236,7 +236,7 @@ fn after_a_failure_nothing_is_written() {
 }
 
 #[test]
-#[allow(clippy::disallowed_methods)] // a panic is the outcome that is asked for
+#[allow(clippy::disallowed_methods)] // the test expects a panic
 fn records_that_cannot_come_now_are_not_taken() {
     let bad = [
         Record::Entry { at: Zxid(3), bytes: b"" },

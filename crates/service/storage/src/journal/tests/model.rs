@@ -1,4 +1,4 @@
-//! What a journal must hold after each record, by plain collections.
+//! An in-memory model of what a journal must contain after each record.
 
 use super::super::{Checkpoint, Journal, Kept, Record};
 use crate::simulated::SimulatedDisk;
@@ -47,7 +47,7 @@ impl Model {
         self.kept.checkpoint.as_ref().map_or(0, |checkpoint| checkpoint.at.0)
     }
 
-    /// Whether the journal holds this, but for entries up to `given_up`.
+    /// Whether the journal matches this model, allowing for compacted entries up to `given_up`.
     pub(super) fn is(&self, journal: &mut Journal<SimulatedDisk>, given_up: i64) -> bool {
         if *journal.kept() != self.kept || journal.next().0 != self.last + 1 {
             return false;

@@ -1,4 +1,4 @@
-//! Directories that no crash leaves: each has its error, which says what to do.
+//! Tests directory states that no crash can produce. Each must cause an error that says what to do.
 
 use super::super::header::HEADER_SIZE;
 use super::super::{Identity, Journal, Record};
@@ -8,7 +8,7 @@ use crate::simulated::SimulatedDisk;
 use base::{Lsn, NodeId, Zxid};
 use std::path::Path;
 
-/// Four segments.
+/// A disk with a journal of four segments.
 fn full_disk() -> SimulatedDisk {
     let disk = disk();
     write_entries(&disk, 80);

@@ -1,5 +1,5 @@
-//! Random lists of operations, with crashes anywhere: what was reported durable survives, and what
-//! is recovered is what some prefix of the records amounts to.
+//! Runs random operations with crashes at any point. Records reported as durable must survive, and
+//! the recovered state must correspond to a prefix of the appended records.
 
 use super::super::{Journal, Record};
 use super::model::Model;
@@ -13,10 +13,10 @@ use proptest::prelude::*;
 pub(super) struct Run {
     pub(super) disk: SimulatedDisk,
     pub(super) journal: Journal<SimulatedDisk>,
-    /// After each record of this process; the first is what was recovered.
+    /// The expected state after each record of this process, starting with the recovered state.
     states: Vec<Model>,
     job: Option<SyncJob<crate::simulated::SimulatedFile>>,
-    /// Entries up to here were given up.
+    /// Entries up to this zxid may have been compacted.
     given_up: i64,
 }
 
@@ -72,7 +72,7 @@ impl Run {
     }
 
     fn append(&mut self, record: Record<'_>) -> Result<(), Error> {
-        // In the model first: a write that fails may have reached the disk.
+        // Update the model first: a failed write may still have reached the disk.
         let mut model = self.states.last().expect("the first is always there").clone();
         model.apply(&record);
         self.states.push(model);
@@ -95,14 +95,15 @@ impl Run {
         self.journal.end_removal(removal.perform()).map(|_| ())
     }
 
-    /// The power fails; the next process finds what it must.
+    /// Simulates a power failure, then recovers and checks the journal.
     pub(super) fn crash(&mut self, rng: &mut Rng) {
         self.disk.set_capacity(None);
         self.disk.crash(rng);
         self.restart();
     }
 
-    /// The process ends without warning; the disk's cache lives on.
+    /// Simulates a process crash, which the page cache survives, then recovers and checks the
+    /// journal.
     pub(super) fn restart(&mut self) {
         let durable = self.journal.durable().0 as usize;
         let recovered = recover(&self.disk);

@@ -1,4 +1,4 @@
-//! What a journal takes of its disk, and what it does when there is little of it, or no more files.
+//! Tests a journal's disk usage, and its behaviour when disk space or file descriptors run out.
 
 use super::*;
 use crate::simulated::Operation;

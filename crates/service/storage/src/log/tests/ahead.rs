@@ -1,8 +1,8 @@
-//! How files begin: with space that was found ahead, without, and when the disk fails meanwhile.
+//! Tests starting new files: with background preallocation, without it, and with disk failures.
 
 use super::*;
 
-/// Does what the log wants ahead; says whether it wanted anything.
+/// Runs the log's pending preallocation plan. Returns whether there was one.
 fn work_ahead(log: &mut TxnLog<SimulatedDisk>, disk: &SimulatedDisk) -> bool {
     let Some(plan) = log.plan_ahead() else { return false };
     assert!(log.plan_ahead().is_none(), "one plan at a time");
@@ -63,7 +63,7 @@ fn a_file_that_is_three_quarters_full_grows_ahead_and_rolls_no_earlier() {
     assert!(work_ahead(&mut log, &disk), "growth");
     assert!(!work_ahead(&mut log, &disk), "it has grown");
     assert_eq!(disk.contents(&in_dir("log.1")).unwrap().len(), 2 * 65_536 + 16);
-    // A server that does nothing ahead would not have padded it yet, and so not rolled.
+    // Without background growth the file would not be padded yet, so the log must not roll.
     assert_eq!(log.file_size(), 65_536 + 16);
     let before = disk.counters();
     log.append(Zxid(3), &payload(3, 12_000)).unwrap();
@@ -94,7 +94,7 @@ fn what_cannot_be_done_ahead_is_done_in_time() {
     }
 }
 
-/// The reference refuses to start on a log without a header, for ever.
+/// ZooKeeper permanently refuses to start on a log without a header.
 #[test]
 fn no_log_is_without_its_header_whatever_fails_as_it_begins() {
     let mut failures = 0;

@@ -1,5 +1,5 @@
-//! What a log takes of its disk: little of a small one, nothing behind the end of a file, and files
-//! only when there are any.
+//! Tests a log's resource usage: limited preallocation on a small disk, no padding in closed files,
+//! and running out of file descriptors.
 
 use super::*;
 use crate::log::trim::trim;
@@ -40,11 +40,11 @@ fn a_file_that_ends_keeps_its_records_and_no_padding() {
 #[test]
 fn a_start_gives_back_what_nobody_will_write() {
     let disk = disk();
-    write_one_by_one(&disk, 1..=20); // killed: padded, and marked somewhere in it
+    write_one_by_one(&disk, 1..=20); // as if killed: padded, mark in mid-file
     write_one_by_one(&disk, 21..=21);
     let damaged = in_dir("log.16");
     let mut bytes = disk.contents(&in_dir("log.15")).unwrap();
-    bytes[5000] = 1; // nobody knows what this is
+    bytes[5000] = 1; // unexplained data in the padding
     disk.install(&damaged, &bytes);
     trim(&disk, Path::new(DIR));
     assert_eq!(len(&disk, "log.1"), HEADER_SIZE + 20 * RECORD_SIZE);
@@ -116,7 +116,7 @@ fn records_wait_for_a_file_that_cannot_be_opened() {
     log.append(Zxid(3), &payload(3, 50)).unwrap();
     log.commit().unwrap();
     assert_eq!(log.last_synced(), Some(Zxid(3)));
-    // The next file is there already, but its name cannot be synced.
+    // The spare exists, but the directory cannot be opened to sync its rename.
     log.roll().unwrap();
     let plan = log.plan_ahead().expect("a spare");
     log.done_ahead(plan.perform(&disk));
@@ -125,7 +125,7 @@ fn records_wait_for_a_file_that_cannot_be_opened() {
     assert!(log.commit().unwrap_err().may_pass());
     disk.set_lack_of_files(false);
     log.commit().unwrap();
-    // Without another handle a sync beside the log is one of its own.
+    // Without a second handle, a background sync runs inline.
     disk.set_lack_of_files(true);
     log.append(Zxid(5), &payload(5, 50)).unwrap();
     assert!(log.begin_sync().unwrap().is_none());
