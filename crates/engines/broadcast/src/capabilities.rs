@@ -1,12 +1,13 @@
-//! The engines that a member can run: a row for each, with all that others ask about it.
+//! The table of engines that a member can run, with the capabilities of each.
 //!
-//! Hosts and tools never ask which engine it is, only what it keeps and what it can do. So a new
-//! engine is its crate, a module in `node` that adapts it, and a row here.
+//! Hosts and tools never branch on the kind of engine, only on what it stores and what it supports.
+//! Adding an engine therefore takes its own crate, an adapter module in `node`, and a row in this
+//! table.
 
 use crate::view::Order;
 use std::fmt;
 
-/// An engine of an ensemble, by its row.
+/// The engine that an ensemble runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum EngineKind {
     /// ZooKeeper's atomic broadcast.
@@ -19,42 +20,43 @@ pub enum EngineKind {
     Totem,
 }
 
-/// What others must know of an engine before it runs.
+/// The properties of an engine that hosts and tools need before it runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Capabilities {
-    /// Its name in `engine=`, in messages and in notes on the disk: it never changes.
+    /// The name used in `engine=`, in messages and in files on disk. It never changes.
     pub name: &'static str,
-    /// Its name in a sentence.
+    /// The display name, for use in prose.
     pub title: &'static str,
-    /// The folder of its data below `dataDir` and `dataLogDir`; empty if it is these themselves.
-    /// Two engines never share one, so that none takes the other's data for its own.
+    /// The engine's subdirectory of `dataDir` and `dataLogDir`; empty if it uses them directly. No
+    /// two engines share a directory, so one cannot mistake another's data for its own.
     pub folder: &'static str,
-    /// What it keeps there beside snapshots.
+    /// The kind of log that it stores there, in addition to snapshots.
     pub store: Store,
-    /// What it puts into its order.
+    /// Whether it orders transactions or requests.
     pub order: Order,
-    /// Whether it is ZooKeeper's own protocol: then Java's servers can be members, and ZooKeeper's
-    /// settings for elections and learners count.
+    /// Whether this is ZooKeeper's own protocol. If so, ZooKeeper servers can be members, and
+    /// ZooKeeper's election and learner settings apply.
     pub is_zookeepers: bool,
-    /// Whether a quorum may be made of groups and weights; else it is a majority.
+    /// Whether quorums can be defined by groups and weights. Otherwise a quorum is a majority.
     pub has_groups: bool,
-    /// Whether an oracle may let one of two voters go on without the other.
+    /// Whether an oracle can allow one of two voters to continue without the other.
     pub has_oracle: bool,
-    /// Whether a leader may answer linearizable reads on a lease.
+    /// Whether a leader can serve linearizable reads under a lease.
     pub has_leases: bool,
-    /// Whether operators choose how many voters must have a write, and which member leads.
+    /// Whether operators can choose the size of the write quorum and which member leads.
     pub has_choice: bool,
-    /// Whether its messages may travel by UDP, beside the connections that all engines have.
+    /// Whether messages can be sent over UDP, in addition to the connections that every engine
+    /// uses.
     pub has_datagrams: bool,
 }
 
-/// What an engine keeps on the disk.
+/// The kind of log that an engine stores on disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Store {
-    /// ZooKeeper's transaction logs and epoch files: the log holds decided entries and the tail that
-    /// the next leader may take back.
+    /// ZooKeeper's transaction logs and epoch files. The log holds the committed entries, followed
+    /// by a tail that the next leader may truncate.
     TxnLog,
-    /// A journal with a log of the engine's own, whose entries may be undecided or void.
+    /// A journal that holds the engine's own log, whose entries may be uncommitted or obsolete.
     Journal,
 }
 
@@ -63,7 +65,7 @@ impl EngineKind {
     pub const ALL: [EngineKind; 4] =
         [EngineKind::Zab, EngineKind::Raft, EngineKind::Paxos, EngineKind::Totem];
 
-    /// The names of all, for lists of what is allowed.
+    /// The names of all engines, for listing the allowed values.
     pub const NAMES: [&str; EngineKind::ALL.len()] = {
         let mut names = [""; EngineKind::ALL.len()];
         let mut at = 0;
@@ -74,7 +76,7 @@ impl EngineKind {
         names
     };
 
-    /// Its row.
+    /// The capabilities of this engine.
     #[must_use]
     pub const fn capabilities(self) -> Capabilities {
         match self {
@@ -133,13 +135,13 @@ impl EngineKind {
         }
     }
 
-    /// Its name in `engine=`.
+    /// The name used in `engine=`.
     #[must_use]
     pub const fn name(self) -> &'static str {
         self.capabilities().name
     }
 
-    /// The engine of that name, in letters of any case.
+    /// Looks up an engine by name, ignoring case.
     #[must_use]
     pub fn named(name: &str) -> Option<EngineKind> {
         EngineKind::ALL.into_iter().find(|kind| kind.name().eq_ignore_ascii_case(name))

@@ -1,7 +1,7 @@
-//! Slots and bases as bytes: what hosts write for an engine that keeps a log of its own.
+//! The encoding of slots and bases, which hosts write for engines that keep their own log.
 //!
-//! All numbers are big-endian; an index is not among them, it is the place of the bytes in their
-//! journal. Documented in `docs/internals/journal.md`.
+//! All numbers are big-endian. The index is not encoded: it is the position of the record in its
+//! journal. See `docs/internals/journal.md`.
 
 use crate::items::Items;
 use crate::record::{Base, Slot, SlotKind};
@@ -10,7 +10,7 @@ use bytes::Bytes;
 use std::fmt::Write;
 
 impl Slot {
-    /// Writes period, place, kind and body, in place of what `out` holds.
+    /// Replaces the contents of `out` with the encoded period, position, kind and body.
     pub fn encode(&self, out: &mut Vec<u8>) {
         out.clear();
         out.extend_from_slice(&self.period.to_be_bytes());
@@ -24,7 +24,8 @@ impl Slot {
         out.extend_from_slice(&self.body);
     }
 
-    /// Reads what [`Slot::encode`] wrote of the slot with this index; `None` if it did not.
+    /// Decodes the output of [`Slot::encode`] as the slot with this index. Returns `None` if the
+    /// bytes are malformed.
     #[must_use]
     pub fn decode(index: u64, bytes: &[u8]) -> Option<Slot> {
         let (period, rest) = bytes.split_first_chunk()?;
@@ -44,7 +45,7 @@ impl Slot {
 }
 
 impl Base {
-    /// Period, place and configuration.
+    /// Encodes the period, position and configuration.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         let mut out = Vec::with_capacity(16 + self.configuration.len());
@@ -54,7 +55,8 @@ impl Base {
         out
     }
 
-    /// Reads what [`Base::encode`] wrote of the base with this index; `None` if it did not.
+    /// Decodes the output of [`Base::encode`] as the base with this index. Returns `None` if the
+    /// bytes are malformed.
     #[must_use]
     pub fn decode(index: u64, bytes: &[u8]) -> Option<Base> {
         let (period, rest) = bytes.split_first_chunk()?;
@@ -63,17 +65,17 @@ impl Base {
         Some(Base { index, period, at, configuration: Bytes::copy_from_slice(configuration) })
     }
 
-    /// As a text: the index, then [`Base::encode`], in hexadecimal.
+    /// Encodes the base as hexadecimal text: the index, followed by [`Base::encode`].
     #[must_use]
     pub fn to_text(&self) -> String {
         let mut text = format!("{:016x}", self.index);
         for byte in self.encode() {
-            let _ = write!(text, "{byte:02x}"); // a String takes all
+            let _ = write!(text, "{byte:02x}"); // writing to a String cannot fail
         }
         text
     }
 
-    /// Reads what [`Base::to_text`] wrote; `None` if it did not.
+    /// Parses the output of [`Base::to_text`]. Returns `None` if the text is malformed.
     #[must_use]
     pub fn from_text(text: &str) -> Option<Base> {
         if !text.bytes().all(|byte| byte.is_ascii_hexdigit()) || !text.len().is_multiple_of(2) {
@@ -87,7 +89,7 @@ impl Base {
     }
 }
 
-/// The name of the text that holds the base of a state that is to come.
+/// The name of the text record that holds the base of a snapshot that has yet to arrive.
 pub const ANNOUNCED: &str = "announced";
 
 #[cfg(test)]

@@ -1,20 +1,21 @@
 //! The inputs and outputs of every engine.
 //!
-//! Three parties meet here. The *service* (ZooKeeper's tree and sessions) proposes items and takes
-//! deliveries. The *engine* puts the items into one order. The *host* has the disk, the connections
-//! and the clock: it hands facts in, and performs commands. A write on its way, at the primary:
+//! Three parties are involved. The *service* (ZooKeeper's tree and sessions) proposes items and
+//! applies deliveries. The *engine* puts the items into a total order. The *host* owns the disk,
+//! the connections and the clock: it passes inputs to the engine and performs its outputs. This is
+//! a write as the primary sees it:
 //!
 //! ```text
 //! in   Proposed [item at 0x5]
 //! out  Persist #8 item         Send item to 2, after #8      Send item to 3, after #8
-//! in   Durable #8              (now the host lets both frames go)
+//! in   Durable #8              (the host now sends both frames)
 //! in   Received from 2: "I have it"
 //! out  Deliver 0x5 item        Send "0x5 is decided" to 2 and 3
 //! ```
 //!
-//! Over an engine that orders requests ([`Order`](crate::Order)) every member takes the part of the
-//! primary, at the same time. A proposal has the position 0, and gets its own when it is delivered.
-//! There are no replicas, so [`Input::Forward`] and [`Input::Answer`] do not occur.
+//! With an engine that orders requests ([`Order`](crate::Order)), all members act as primaries at
+//! the same time. A proposal has position 0 and is assigned its real position on delivery. There
+//! are no replicas, so [`Input::Forward`] and [`Input::Answer`] do not occur.
 
 use crate::record::Record;
 use crate::view::{Decision, ReadLevel, View};
@@ -23,239 +24,247 @@ use bytes::Bytes;
 use std::sync::Arc;
 use trace::Event;
 
-/// The service's own mark on what it asks for. The engine gives it back with the outcome, and never
-/// sends it anywhere.
+/// A tag that the service attaches to a proposal or read. The engine returns it with the outcome
+/// and never sends it to another member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Context(pub u64);
 
-/// An entry of the total order. An engine never looks into it, but for the one kind that changes the
-/// members.
+/// An entry in the total order. It is opaque to the engine, unless it is a reconfiguration.
 pub type Item = Bytes;
 
-/// One connection to another member. A number means one connection for as long as the process runs:
-/// a member that connects again has another one.
+/// Identifies a connection to another member. An id is never reused while the process runs, so a
+/// member that reconnects gets a new one.
 ///
-/// The engine numbers the connections that it dials, the host those that it accepts. Theirs have the
-/// highest bit set ([`LinkId::accepted`]), so that the two never meet.
+/// The engine numbers outgoing connections and the host numbers accepted ones. Ids of accepted
+/// connections have the highest bit set ([`LinkId::accepted`]), so the two ranges never overlap.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct LinkId(pub u64);
 
 impl LinkId {
-    /// No connection. Dialled ones are numbered from 1.
+    /// No connection. Outgoing connections are numbered from 1.
     pub const NONE: LinkId = LinkId(0);
 
-    /// The number of the `n`th accepted connection.
+    /// The id of the `n`th accepted connection.
     #[must_use]
     pub const fn accepted(n: u64) -> LinkId {
         LinkId(n | 1 << 63)
     }
 
-    /// Whether the host accepted it.
+    /// Whether this is an incoming connection, accepted by the host.
     #[must_use]
     pub const fn is_accepted(self) -> bool {
         self.0 >> 63 == 1
     }
 }
 
-/// What a port is for; each engine numbers its own. ZAB has one port for elections, one for learners
-/// and one for observers; Raft has a single one.
+/// Identifies a port by its purpose. Each engine numbers its own channels: ZAB has one for
+/// elections, one for learners and one for observers, while Raft has only one.
 ///
-/// The highest bit marks a port for datagrams ([`Channel::datagrams`]). Such a port has links too,
-/// with the same inputs and outputs, but they promise less. Each [`Output::Send`] is one datagram,
-/// and each [`Input::Received`] is a whole one. A datagram may be lost, may come twice, or may
-/// overtake another.
+/// The highest bit marks a datagram port ([`Channel::datagrams`]). Datagram ports also have links,
+/// with the same inputs and outputs but weaker guarantees. Each [`Output::Send`] sends one
+/// datagram, and each [`Input::Received`] carries a whole one. Datagrams may be lost, duplicated or
+/// reordered.
 ///
-/// - [`Output::Dial`] makes a link that sends to one address, which may be that of a multicast group.
-/// - [`Output::Listen`] opens one link for the port ([`Input::LinkUp`]). It brings what anybody sends
-///   there, so each datagram must name its sender. The host keeps strangers out.
+/// - [`Output::Dial`] creates a link that sends to one address, which may be a multicast group.
+/// - [`Output::Listen`] opens a single link for the port ([`Input::LinkUp`]). That link receives
+///   from all senders, so each datagram must identify its sender. The host filters out datagrams
+///   from unauthorized senders.
 /// - Links can be dialled while the port is open, and [`Output::Unlisten`] closes all of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Channel(pub u8);
 
 impl Channel {
-    /// Why a host that has no datagrams refuses such a port.
+    /// The reason with which a host without datagram support rejects a datagram port.
     pub const NO_DATAGRAMS: &str = "this server has no port for datagrams";
 
-    /// The `n`th port for datagrams, `n` below 128.
+    /// The `n`th datagram port. `n` must be less than 128.
     #[must_use]
     pub const fn datagrams(n: u8) -> Channel {
         Channel(n | 1 << 7)
     }
 
-    /// Whether it is a port for datagrams.
+    /// Whether this is a datagram port.
     #[must_use]
     pub const fn carries_datagrams(self) -> bool {
         self.0 >> 7 == 1
     }
 }
 
-/// Addresses under which one port can be reached, as text: `host:port`, IPv6 in brackets. The host
-/// looks the names up anew for each connection, so that a member may move behind its name.
+/// The addresses of one port, as `host:port` with IPv6 addresses in brackets. The host resolves the
+/// names again for every connection, so a member's IP address may change.
 pub type Addresses = Arc<[String]>;
 
-/// An item on its way into the order.
+/// An item that the service submits for ordering.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Proposal {
-    /// The service's mark.
+    /// The service's tag.
     pub context: Context,
-    /// The position that the item itself names, for ZooKeeper's transactions carry their zxid: the
-    /// one after the last, which [`View::Primary`] told at first. 0 over an engine that orders requests
-    /// ([`Order`](crate::Order)): such an item has no position before it is delivered.
+    /// The position recorded in the item itself (ZooKeeper's transactions carry their zxid). It
+    /// must follow the previous position, starting from the one reported in [`View::Primary`]. It
+    /// is 0 with an engine that orders requests ([`Order`](crate::Order)), where an item has no
+    /// position until it is delivered.
     pub at: Zxid,
     /// The item.
     pub item: Item,
 }
 
-/// Facts that the host gives to an engine.
+/// Events that the host reports to an engine.
 #[derive(Clone, Debug)]
 pub enum Input {
-    /// The time has reached the engine's deadline.
+    /// The engine's deadline has been reached.
     TimerExpired,
-    /// The service of the primary proposes items, all that it has at the moment. What comes of each
-    /// is a [`Output::Deliver`], a [`Output::Outcome`], or a change of the view.
+    /// The primary's service proposes all of its pending items. Each one results in an
+    /// [`Output::Deliver`], an [`Output::Outcome`] or a view change.
     Proposed(Vec<Proposal>),
-    /// The service asks how far this member must have applied the order before it may answer a read.
-    /// Answered by [`Output::ReadReady`], unless the view changes first. Only a primary is asked; over
-    /// an engine that orders requests that is every member.
+    /// The service asks up to which position this member must apply the order before it can serve a
+    /// read. The engine responds with [`Output::ReadReady`], unless the view changes first. Only a
+    /// primary gets this input; with an engine that orders requests, every member is a primary.
     ReadRequested {
-        /// The service's mark.
+        /// The service's tag.
         context: Context,
-        /// What the read must see.
+        /// The consistency level of the read.
         level: ReadLevel,
     },
-    /// The service of a replica sends a message to that of the primary: a client's write, say. The
-    /// engine carries it, and gives it out there as [`Output::Forwarded`]. Messages of one link keep
-    /// their order, those of a lost link are lost.
+    /// A replica's service sends a message, such as a client's write, to the primary's service. The
+    /// engine on the primary emits it as [`Output::Forwarded`]. Messages on one link stay in order,
+    /// and are lost if the link fails.
     Forward {
         /// The message, opaque to the engine.
         letter: Bytes,
     },
-    /// The service of the primary sends a message to that of a replica, where it comes out as
-    /// [`Output::Answered`], behind all deliveries that the primary had told that member of before.
+    /// The primary's service sends a message to a replica's service. The engine on the replica
+    /// emits it as [`Output::Answered`], after all deliveries that the primary had already
+    /// announced to that replica.
     Answer {
-        /// The link that [`Output::Forwarded`] named.
+        /// The link from [`Output::Forwarded`].
         to: LinkId,
         /// The message, opaque to the engine.
         letter: Bytes,
     },
-    /// The service of a replica answers [`Output::HeartbeatDue`], at once. Where there is no primary,
-    /// that of every member does.
+    /// A replica's service responds to [`Output::HeartbeatDue`], which it must do immediately. With
+    /// an engine that has no single primary, every member's service responds.
     Heartbeat {
-        /// The link that was named there. [`LinkId::NONE`] for a report that the service makes by
-        /// itself, before it asks for a read.
+        /// The link from [`Output::HeartbeatDue`], or [`LinkId::NONE`] for an unsolicited report
+        /// that the service sends before it requests a read.
         link: LinkId,
-        /// What the primary's service is to know: which sessions this member has heard.
+        /// The report for the primary's service: the sessions that have been active on this member.
         letter: Bytes,
     },
-    /// A connection is there, dialled or accepted. Until it goes down, what is sent on it arrives
-    /// once, in order and without a gap.
+    /// An outgoing or incoming connection has been established. Until it goes down, data sent on it
+    /// arrives exactly once, in order and without gaps.
     LinkUp {
         /// The connection.
         link: LinkId,
-        /// The port by which it was made.
+        /// The channel of the connection.
         channel: Channel,
     },
-    /// A connection is gone, or could not be made. What was sent last may or may not have arrived.
+    /// A connection was lost or could not be established. The data sent last may or may not have
+    /// arrived.
     LinkDown {
         /// The connection.
         link: LinkId,
-        /// Why, for people.
+        /// A human-readable reason.
         reason: String,
     },
-    /// Bytes have come. The network cuts them anywhere: an engine puts its frames together itself
-    /// ([`Inbound`](crate::Inbound)).
+    /// Bytes have arrived. The network may split the stream at any point, so the engine reassembles
+    /// its own frames ([`Inbound`](crate::Inbound)).
     Received {
         /// The connection.
         link: LinkId,
         /// The bytes.
         bytes: Bytes,
     },
-    /// A port could not be opened, or is closed again. The engine tries again later if it needs it.
+    /// A port could not be opened, or has been closed. The engine retries later if it needs the
+    /// port.
     ListenFailed {
         /// The port.
         channel: Channel,
-        /// Why, for people.
+        /// A human-readable reason.
         reason: String,
     },
-    /// The host is about to stop, and asks the leader to hand over. An engine that cannot ignores it.
+    /// The host is about to shut down and asks the leader to transfer leadership. An engine that
+    /// does not support this ignores it.
     TransferRequested {
-        /// The member that is to lead.
+        /// The member that should become leader.
         to: NodeId,
     },
-    /// The journal has made all records durable up to here.
+    /// All journal records up to and including `upto` are durable.
     Durable {
-        /// The last one.
+        /// The last durable record.
         upto: Lsn,
     },
-    /// The journal has failed. What is not durable by now never will be, and nobody can say what the
-    /// disk holds of it: the engine says [`View::Silent`], and nothing more.
+    /// The journal has failed. Records that are not yet durable never will be, and their state on
+    /// disk is unknown. The engine emits [`View::Silent`] and nothing after that.
     DiskFailed {
         /// The first record that is not durable.
         at: Lsn,
     },
-    /// A snapshot is durable that holds all up to this position. An engine with a log of its own
-    /// answers with a [`Base`](crate::Base) when it can do without what led there.
+    /// A snapshot that covers everything up to this position is durable. An engine that keeps its
+    /// own log responds with a [`Base`](crate::Base) once it no longer needs the earlier entries.
     Checkpointed {
         /// The position.
         at: Zxid,
     },
-    /// The whole state that [`Output::FetchSnapshot`] asked for has come, and is in memory in place
-    /// of this member's own. It is on its way to the disk: `SnapshotInstalled` or `SnapshotRefused`
-    /// follows, also if the connection is lost. Before that no other state may be fetched.
+    /// The snapshot requested by [`Output::FetchSnapshot`] has arrived in full and has replaced
+    /// this member's state in memory. It is being written to disk: `SnapshotInstalled` or
+    /// `SnapshotRefused` follows, even if the connection is lost. The engine must not fetch another
+    /// snapshot until then.
     SnapshotReceived {
-        /// The connection by which it came.
+        /// The connection on which the snapshot arrived.
         link: LinkId,
     },
-    /// That state is on the disk, and all that was there before is void.
+    /// The received snapshot is durable, and supersedes all earlier data on disk.
     SnapshotInstalled {
-        /// The connection by which it came.
+        /// The connection on which the snapshot arrived.
         link: LinkId,
         /// Its position in the order.
         at: Zxid,
-        /// Bytes that came behind it.
+        /// Bytes that were received after the snapshot.
         rest: Bytes,
     },
-    /// What came was no state, and this member's own is what it was; or it could not be stored.
+    /// Either the received data was not a valid snapshot, in which case this member's state is
+    /// unchanged, or the snapshot could not be stored.
     SnapshotRefused {
-        /// The connection by which it came.
+        /// The connection on which the data arrived.
         link: LinkId,
-        /// Why, for people.
+        /// A human-readable reason.
         reason: String,
     },
-    /// The state is that of the position which [`Output::ResetTo`] named.
+    /// The state has been rolled back to the position given in [`Output::ResetTo`].
     ResetDone {
-        /// The last entries that it holds, without a gap.
+        /// The most recent entries that the state includes, without gaps.
         recent: Vec<(Zxid, Item)>,
     },
-    /// What is on the disk does not lead to that position. The state is what it was: the engine
-    /// fetches another member's.
+    /// The state at the requested position cannot be rebuilt from disk. The state is unchanged, and
+    /// the engine fetches a snapshot from another member.
     ResetFailed {
-        /// Why, for people.
+        /// A human-readable reason.
         reason: String,
     },
-    /// What [`Output::ReadLog`] asked for.
+    /// The result of [`Output::ReadLog`].
     LogRead {
-        /// The connection for which it was asked.
+        /// The connection for which the log was read.
         link: LinkId,
-        /// All entries of the log from the first that is not before the position asked for. Empty if
-        /// the log does not reach back so far, or is too large to be sent.
+        /// All log entries at or after the requested position. Empty if the log does not go back
+        /// that far, or if the entries are too large to send.
         entries: Vec<(Zxid, Item)>,
     },
 }
 
-/// Commands of an engine. The host performs all of them, in this order, before the next input.
+/// Commands from an engine. The host performs all of them, in order, before the next input.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Output {
-    /// Write a record to the journal. [`Input::Durable`] tells when a sync has covered it. Records
-    /// become durable in the order of their numbers, and no number is used twice.
+    /// Append a record to the journal. [`Input::Durable`] reports when an fsync has covered it.
+    /// Records become durable in the order of their sequence numbers, which are never reused.
     Persist {
-        /// Its number.
+        /// The record's sequence number.
         lsn: Lsn,
         /// The record.
         record: Record,
     },
-    /// Send bytes behind all that were sent on this link, but not before the record `after` is
-    /// durable. Without that gate a member could acknowledge what a crash makes it forget.
+    /// Send bytes after everything already sent on this link, but not before the record `after` is
+    /// durable. Without this gate, a member could acknowledge something and then lose it in a
+    /// crash.
     Send {
         /// The connection.
         link: LinkId,
@@ -264,140 +273,145 @@ pub enum Output {
         /// The record that must be durable first; 0 for none.
         after: Lsn,
     },
-    /// The next entry of the total order is decided: the service applies it when the record `after`
-    /// is durable. Every member gets the same ones in the same order.
+    /// The next entry of the total order is committed. The service applies it once the record
+    /// `after` is durable. All members deliver the same entries in the same order.
     Deliver {
         /// Its position.
         at: Zxid,
-        /// The service's mark, if it was proposed here since the member has started. Those of one
-        /// member come in the order in which it proposed.
+        /// The service's tag, if this member proposed the entry since it last started. A member's
+        /// entries are delivered in the order in which it proposed them.
         context: Option<Context>,
         /// The entry.
         item: Item,
         /// The record that must be durable first; 0 for none.
         after: Lsn,
     },
-    /// What this member may do has changed; in one stream with the deliveries.
+    /// The view has changed. View changes are ordered with respect to deliveries.
     View(View),
-    /// A proposal got no position, or nobody knows. For each proposal there is one of this or a
-    /// delivery, unless the view changes first: then the outcome of all is unknown.
+    /// A proposal was rejected, or its outcome is unknown. Every proposal results in either this
+    /// output or a delivery, unless the view changes first, which makes the outcome of all pending
+    /// proposals unknown.
     Outcome {
-        /// The service's mark.
+        /// The service's tag.
         context: Context,
-        /// What came of it.
+        /// The outcome of the proposal.
         decision: Decision,
     },
-    /// A read may be answered once this member has applied everything up to this position.
+    /// The read may be served once this member has applied everything up to this position.
     ReadReady {
-        /// The service's mark.
+        /// The service's tag.
         context: Context,
         /// The position.
         at_least: Zxid,
     },
-    /// A replica's service has sent a message to this one, the primary's.
+    /// On the primary: a message from a replica's service.
     Forwarded {
-        /// The link to answer to.
+        /// The link on which to respond.
         from: LinkId,
-        /// The member at its other end.
+        /// The member that sent the message.
         node: NodeId,
         /// The message.
         letter: Bytes,
     },
-    /// The primary's service has sent a message to this one, a replica's.
+    /// On a replica: a message from the primary's service.
     Answered {
         /// The message.
         letter: Bytes,
     },
-    /// The primary wants a sign of life. The service says at once which sessions it has heard, by
-    /// [`Input::Heartbeat`], so that the primary does not end them. Over an engine that orders requests
-    /// the one member asks that ends sessions for all. Nobody else may: an answer names only what was
-    /// heard since the last one.
+    /// The primary requests a heartbeat. The service immediately reports its active sessions with
+    /// [`Input::Heartbeat`], so that the primary does not expire them. With an engine that orders
+    /// requests, the request is sent by the one member that expires sessions for the ensemble. No
+    /// other member may send it, because a response lists only the sessions that were active since
+    /// the previous response.
     HeartbeatDue {
-        /// The connection by which the answer goes.
+        /// The connection on which to respond.
         link: LinkId,
     },
-    /// What a replica's service has answered to that; for the primary's.
+    /// On the primary: a replica's response to a heartbeat request, to be passed to the service.
     HeartbeatHeard {
-        /// The connection by which it came.
+        /// The connection on which the response arrived.
         from: LinkId,
-        /// The member at its other end.
+        /// The member that sent the response.
         node: NodeId,
         /// The message.
         letter: Bytes,
     },
-    /// Accept connections on a port; in place of the addresses that this channel had before.
+    /// Accept connections on a port, replacing the channel's previous addresses.
     Listen {
         /// The port.
         channel: Channel,
-        /// Where.
+        /// The addresses to bind.
         addresses: Addresses,
     },
-    /// Accept no more connections on a port. Those that are there stay.
+    /// Stop accepting connections on a port. Existing connections stay open.
     Unlisten {
         /// The port.
         channel: Channel,
     },
-    /// Connect to the first of these addresses that answers. Answered by [`Input::LinkUp`] or
-    /// [`Input::LinkDown`].
+    /// Connect to the first of these addresses that responds. The host reports the result with
+    /// [`Input::LinkUp`] or [`Input::LinkDown`].
     Dial {
-        /// The number of the new connection.
+        /// The id of the new connection.
         link: LinkId,
-        /// The port at the other side.
+        /// The remote port.
         channel: Channel,
-        /// Where it can be reached.
+        /// The addresses of that port.
         addresses: Addresses,
     },
-    /// Close a connection when all that was sent on it is gone. The engine hears no more of it, not
-    /// even that it is down.
+    /// Close a connection after flushing everything sent on it. The engine gets no further input
+    /// for this connection, not even `LinkDown`.
     Close {
         /// The connection.
         link: LinkId,
     },
-    /// Send the whole state, behind all that was sent on this link.
+    /// Send a snapshot of the whole state, after everything already sent on this link.
     ///
-    /// It holds all that was delivered before and whose gate is open, and perhaps some of what is
-    /// applied while it is sent. So a member that gets it must not serve reads before it has
-    /// delivered all that was decided when the state had come: until then it may hold a later change
-    /// without an earlier one.
+    /// The snapshot includes every earlier delivery whose `after` record is durable. It is fuzzy:
+    /// it may also include some of the entries that are applied while it is being sent. The
+    /// receiver must therefore not serve reads until it has delivered everything that was committed
+    /// by the time the snapshot arrived. Until then, its state may contain a later change but lack
+    /// an earlier one.
     ///
-    /// Over an engine that orders requests it is the state of exactly one position, which may be later
-    /// than the last one that was delivered when this was put out, but never earlier than the last one
-    /// whose gate was open.
+    /// With an engine that orders requests, the snapshot is the state at exactly one position. That
+    /// position may be later than the last delivery before this output, but is never earlier than
+    /// the last delivery whose `after` record was durable.
     SendSnapshot {
         /// The connection.
         link: LinkId,
     },
-    /// What comes next on this link is a state ([`Output::SendSnapshot`]). Put it in place of this
-    /// member's own, in memory and on the disk: all that is durable after `at` is void.
+    /// The next bytes on this link are a snapshot ([`Output::SendSnapshot`]). Replace this member's
+    /// state with it, in memory and on disk, and discard any durable data after `at`.
     FetchSnapshot {
         /// The connection.
         link: LinkId,
-        /// The state's position in the order. It may prove to be later over an engine that orders
-        /// requests; the service then passes over what is delivered up to there.
+        /// The snapshot's position in the order. With an engine that orders requests, the actual
+        /// position may turn out to be later; the service then skips deliveries up to that
+        /// position.
         at: Zxid,
-        /// Its first bytes, which have come already.
+        /// The first bytes of the snapshot, which have already arrived.
         rest: Bytes,
     },
-    /// Make the state what it was at this position, from what is on the disk. The engine has
-    /// persisted a truncation to there: what it takes back was never decided. Not for an engine that
-    /// orders requests.
+    /// Rebuild the state at this position from disk. The engine has already persisted a truncation
+    /// to this position; the truncated entries were never committed. Engines that order requests do
+    /// not use this output.
     ResetTo {
         /// The position.
         at: Zxid,
     },
-    /// Read the log from this position on, for a member that lacks more than the engine has in
-    /// memory. Answered by [`Input::LogRead`].
+    /// Read the log starting at this position, for a member that needs older entries than the
+    /// engine has in memory. The host responds with [`Input::LogRead`].
     ReadLog {
         /// The connection to that member.
         link: LinkId,
         /// The position.
         from: Zxid,
     },
-    /// This member cannot go on; a person must act. Say why, and end the process: nothing is lost.
+    /// This member cannot continue without operator intervention. Report the reason and exit the
+    /// process. No data is lost.
     Fatal {
-        /// Why, and what to do.
+        /// The cause, and what the operator should do.
         reason: String,
     },
-    /// Something happened that logs, metrics or the simulator want to know.
+    /// An event for logs, metrics or the simulator.
     Trace(Event),
 }

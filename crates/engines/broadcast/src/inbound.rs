@@ -1,10 +1,11 @@
-//! Cuts a stream of bytes into frames.
+//! Splits a byte stream into frames.
 //!
-//! A chunk is cut in place; what is left of a frame is copied once, when the next chunk comes.
+//! Chunks are split without copying. An incomplete frame is copied once, to be joined with the next
+//! chunk.
 
 use bytes::Bytes;
 
-/// The bytes of one link that are not cut yet.
+/// The bytes received on one link that have not yet been split into frames.
 #[derive(Clone, Debug, Default, Hash)]
 pub struct Inbound {
     chunk: Bytes,
@@ -12,7 +13,7 @@ pub struct Inbound {
 }
 
 impl Inbound {
-    /// Adds what came.
+    /// Appends received bytes.
     pub fn push(&mut self, bytes: Bytes) {
         if self.partial.is_empty() && self.chunk.is_empty() {
             self.chunk = bytes;
@@ -24,10 +25,11 @@ impl Inbound {
         self.partial.extend_from_slice(&bytes);
     }
 
-    /// The next frame, if it is there whole; `len` finds the length of the first one.
+    /// Returns the next frame if it is complete. `len` determines the length of the first frame in
+    /// the buffer.
     ///
     /// # Errors
-    /// What `len` refuses.
+    /// Any error that `len` returns.
     pub fn next<E>(
         &mut self,
         len: impl Fn(&[u8]) -> Result<Option<usize>, E>,
@@ -47,7 +49,7 @@ impl Inbound {
         }
     }
 
-    /// All that is not cut.
+    /// Removes and returns all bytes that have not been split into frames.
     #[must_use]
     pub fn take_rest(&mut self) -> Bytes {
         if self.partial.is_empty() {

@@ -1,4 +1,4 @@
-//! Several items in one buffer, so that an engine sends, logs and keeps them as one.
+//! A batch of items in one buffer, which an engine sends, logs and stores as a unit.
 //!
 //! ```text
 //! | count: 4 | length: 4 | item | length: 4 | item | ...        numbers are big-endian
@@ -8,16 +8,16 @@ use crate::contract::Item;
 use base::Zxid;
 use bytes::Bytes;
 
-/// Items for consecutive positions of the order. Invariant: the bytes hold exactly as many as their
-/// count says, and at least one.
+/// A batch of items with consecutive positions. Invariant: the buffer holds exactly as many items
+/// as its count says, and at least one.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Items(Bytes);
 
 impl Items {
-    /// Appends the bytes of these items.
+    /// Encodes these items and appends them to `out`.
     ///
     /// # Panics
-    /// If there is none.
+    /// If `items` is empty.
     pub fn put<'a>(items: impl ExactSizeIterator<Item = &'a Item>, out: &mut Vec<u8>) {
         let word = |number: usize| u32::try_from(number).expect("far below 4 GiB").to_be_bytes();
         assert!(items.len() > 0, "a batch has an item");
@@ -28,7 +28,8 @@ impl Items {
         }
     }
 
-    /// Takes what [`Items::put`] has written, without a copy; `None` if it has not.
+    /// Wraps the output of [`Items::put`] without copying. Returns `None` if the bytes are
+    /// malformed.
     #[must_use]
     pub fn read(bytes: Bytes) -> Option<Items> {
         let (count, mut rest) = word(&bytes)?;
@@ -38,37 +39,37 @@ impl Items {
         (count > 0 && rest.is_empty()).then_some(Items(bytes))
     }
 
-    /// How many there are.
+    /// The number of items.
     #[must_use]
     #[inline]
     pub fn count(&self) -> u32 {
         word(&self.0).map_or(0, |(count, _)| count)
     }
 
-    /// All of them, as [`Items::put`] has written them.
+    /// The encoded batch, as written by [`Items::put`].
     #[must_use]
     pub const fn bytes(&self) -> &Bytes {
         &self.0
     }
 
-    /// Each one with its position, if the last one has the position `last`.
+    /// Iterates over the items and their positions, given that the last item is at `last`.
     #[must_use]
     #[inline]
     pub fn ending_at(&self, last: Zxid) -> Entries<'_> {
         Entries::of_items(&self.0, last)
     }
 
-    /// What an item takes beside its own bytes.
+    /// The encoding overhead per item, in bytes.
     pub const OVERHEAD: usize = 4;
 }
 
-/// The entries of the total order that a record holds, each with its position.
+/// An iterator over the entries of the total order in a record, with their positions.
 #[derive(Clone, Debug, Default)]
 pub struct Entries<'a> {
     next: Zxid,
-    /// An item that stands alone.
+    /// A single item that is not part of a batch.
     single: Option<&'a [u8]>,
-    /// Items with their lengths.
+    /// The remaining length-prefixed items.
     rest: &'a [u8],
 }
 

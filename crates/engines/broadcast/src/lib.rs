@@ -1,13 +1,19 @@
-//! Total-order broadcast: what every engine promises, and the engine of a standalone server.
+//! Total-order broadcast: the contract that every engine implements, and the engine of a standalone
+//! server.
 //!
-//! An engine is a [`Machine`](base::Machine) over [`Input`] and [`Output`]. It takes proposals
-//! and delivers them, the same ones in the same order, wherever it runs. What must be on disk
-//! before what leaves is said as data: a gated output names the journal position it waits for,
-//! and the driver holds it back until [`Input::Durable`] covers that. The driver owes gates and
-//! order, no more.
+//! An engine is a [`Machine`](base::Machine) over [`Input`] and [`Output`]. It accepts proposals
+//! and delivers the same entries in the same order on every member. Durability requirements are
+//! expressed as data: a *gated* output names the journal record that it depends on, and the driver
+//! holds the output back until that record is durable ([`Input::Durable`]). The driver only has to
+//! honour these gates and preserve the order of outputs.
 //!
-//! Links are connections: FIFO and gap-free while they last, and they promise nothing from one to
-//! the next. What travels on them are bytes; each engine cuts them into its own frames.
+//! Links are connections. Each is FIFO and gap-free while it lasts, but there are no guarantees
+//! across connections. Links carry plain bytes, and each engine does its own framing.
+//!
+//! # Invariants
+//! - Entries are opaque to the engine. The exception is a reconfiguration, from which the engine
+//!   reads the next configuration.
+//! - An output that depends on a journal record always names the record that must be durable first.
 
 mod capabilities;
 mod codec;

@@ -1,8 +1,8 @@
-//! What an engine's journal keeps.
+//! The records of an engine's journal.
 //!
-//! ZAB's log is the total order itself: an entry under its position. An engine whose log holds more
-//! (empty and control entries), or writes a slot again under a later period, keeps slots. Both have
-//! one order of durability.
+//! ZAB's log is the total order itself: each entry is stored under its position. An engine whose
+//! log also holds empty and control entries, or that overwrites a slot in a later leadership
+//! period, stores slots instead. In both cases, all records become durable in a single order.
 
 use crate::contract::Item;
 use crate::items::Entries;
@@ -10,52 +10,52 @@ use base::Zxid;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 
-/// What the journal keeps.
+/// A journal record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Record {
-    /// An entry of the order, behind all that are there.
+    /// An entry of the total order, appended after all existing entries.
     Entry {
         /// Its position in the order.
         at: Zxid,
         /// The entry.
         item: Item,
     },
-    /// Every entry after this position is void.
+    /// Discards every entry after this position.
     Truncate {
-        /// The last that is left.
+        /// The last entry to keep.
         to: Zxid,
     },
-    /// A number of the engine's, under its name.
+    /// Sets one of the engine's named numbers.
     Register {
         /// The name.
         name: &'static str,
-        /// The number, in place of what it was.
+        /// The new value.
         value: i64,
     },
-    /// A text of the engine's, under its name; none removes it.
+    /// Sets or removes one of the engine's named texts.
     Text {
         /// The name.
         name: &'static str,
-        /// The text, in place of what it was.
+        /// The new text, or `None` to remove it.
         text: Option<String>,
     },
-    /// A slot of the engine's own log, in place of what it held.
+    /// Writes a slot of the engine's own log, replacing its previous contents.
     Slot(Slot),
-    /// Every slot from this index on is void.
+    /// Discards every slot at or after this index.
     Cut {
-        /// The first that is void.
+        /// The first slot to discard.
         from: u64,
     },
-    /// The engine's own log begins behind this: a state of its position is durable, and the log goes on
-    /// from there.
+    /// The engine's own log now starts after this base. A snapshot at the base's position is
+    /// durable, and the log continues from there.
     Base(Base),
-    /// The engine's own log begins behind this as soon as the state is durable that is to come over
-    /// a link.
+    /// The engine's own log will start after this base once the snapshot that is about to arrive
+    /// over a link is durable.
     Announced(Base),
 }
 
 impl Record {
-    /// The entries of the total order that it logs.
+    /// The entries of the total order in this record.
     #[must_use]
     pub fn entries(&self) -> Entries<'_> {
         match self {
@@ -71,24 +71,24 @@ impl Record {
     }
 }
 
-/// A slot of an engine's own log: engines whose log holds more than the total order, and under
-/// more than a position, keep it so.
+/// A slot of an engine's own log. Engines use slots if their log holds more than the entries of the
+/// total order, and identifies them by more than a position.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Slot {
-    /// Its number in that log, from 1 on.
+    /// The index in that log, starting at 1.
     pub index: u64,
-    /// The leadership period under which it was written: a term, a ballot, a ring.
+    /// The leadership period in which the slot was written: a term, a ballot or a ring.
     pub period: u64,
-    /// The last position of the total order up to it, its own included.
+    /// The last position of the total order up to and including this slot.
     pub at: Zxid,
-    /// What it holds.
+    /// The kind of content.
     pub kind: SlotKind,
     /// The item, the items, or the engine's own bytes.
     pub body: Bytes,
 }
 
 impl Slot {
-    /// The entries of the total order that it holds.
+    /// The entries of the total order in this slot.
     #[must_use]
     #[inline]
     pub fn entries(&self) -> Entries<'_> {
@@ -100,47 +100,49 @@ impl Slot {
     }
 }
 
-/// What a slot holds.
+/// The kind of content in a slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum SlotKind {
     /// Nothing.
     Empty,
     /// An entry of the total order.
     Item,
-    /// Something of the engine's own, that takes no position.
+    /// A control entry that is internal to the engine and has no position in the total order.
     Control,
     /// Consecutive entries of the total order, as [`Items`](crate::Items).
     Items,
 }
 
-/// Where an engine's own log begins. It is in force as soon as the durable state is at its position or
-/// behind it; of several that are, the one with the largest index. The slots up to its index may go
-/// then. If the log held others there, and no slot of this index and period, all of it is void.
+/// The start of an engine's own log. A base takes effect once the durable state is at or after its
+/// position; if several qualify, the one with the largest index applies. The slots up to its index
+/// may then be deleted. If the log conflicts with the base (it holds other slots there, and none
+/// with this index and period), the whole log is discarded.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Base {
-    /// The last slot that the log does not hold.
+    /// The index of the last slot before the start of the log.
     pub index: u64,
-    /// Its period.
+    /// The period of that slot.
     pub period: u64,
-    /// The last position of the total order up to it.
+    /// The last position of the total order up to and including that slot.
     pub at: Zxid,
-    /// The configuration that was in force there, as the engine writes it.
+    /// The configuration in effect at that slot, in the engine's own encoding.
     pub configuration: Bytes,
 }
 
-/// What an engine with a log of its own finds on its disk at a start: all that it persisted, as far
-/// as it counts.
+/// The state that an engine with its own log recovers from disk at startup: everything it persisted
+/// that is still valid.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Log {
-    /// Its numbers under their names; one that was never written is not there.
+    /// The engine's named numbers. Registers that were never written are absent.
     pub registers: BTreeMap<String, i64>,
-    /// Where the log begins, if a state has ever taken the place of its first slots.
+    /// The start of the log, if a snapshot has ever replaced its first slots.
     pub base: Option<Base>,
-    /// The slots behind that, without a gap.
+    /// The slots after the base, without gaps.
     pub slots: Vec<Slot>,
-    /// The position of the durable state: it holds all up to there, and the service has applied it.
+    /// The position of the durable state. It includes all entries up to here, and the service has
+    /// applied them.
     pub applied: Zxid,
-    /// Whether this member had a disk before and lost it: what it promised is forgotten, so it must
-    /// not vote until it has recovered from the others.
+    /// Whether this member has lost its disk. It has then forgotten its promises, so it must not
+    /// vote until it has recovered from the other members.
     pub is_lost: bool,
 }

@@ -11,15 +11,15 @@ pub struct Difference {
     pub peer: NodeId,
     /// The name of the setting.
     pub name: String,
-    /// The value here.
+    /// The value on this member.
     pub ours: String,
-    /// The value there.
+    /// The value on the other member.
     pub theirs: String,
 }
 
 impl Difference {
-    /// The differences between two lists of `name=value`. A setting that only one list has is no
-    /// difference: the other member runs a release without it.
+    /// Compares two lists of `name=value` settings. A setting that appears in only one list is
+    /// ignored, because the other member runs a release without it.
     #[must_use]
     pub fn between(ours: &[String], peer: NodeId, theirs: &[String]) -> Vec<Difference> {
         let compare = |setting: &String| {
@@ -41,7 +41,7 @@ impl Difference {
     }
 }
 
-/// A member's standing in its ensemble.
+/// How a member relates to the rest of its ensemble.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Relations {
     /// The identity of the ensemble; `None` while the member is empty, or an upgrade is in progress.

@@ -1,7 +1,7 @@
-//! The engine of a standalone server: the order is the order of its journal.
+//! The engine of a standalone server, whose total order is the order of its journal.
 //!
-//! A proposal is persisted and, once that is durable, delivered. Invariant: what is delivered is
-//! durable, in the order of the proposals, without a gap.
+//! Each proposal is persisted, and delivered once it is durable. Invariant: delivered entries are
+//! durable, in proposal order, and without gaps.
 
 use crate::contract::{Input, Output, Proposal};
 use crate::record::Record;
@@ -10,7 +10,7 @@ use crate::truths::{Engine, Membership, Reads, Truths};
 use crate::view::{Decision, Refusal, View};
 use base::{Lsn, Machine, Time, Zxid};
 
-/// One member, no peers.
+/// An engine with a single member and no peers.
 #[derive(Debug)]
 pub struct Solo {
     last: Zxid,
@@ -19,15 +19,15 @@ pub struct Solo {
 }
 
 impl Solo {
-    /// Goes on after `last`, the last place that the recovered history holds; says at once that
-    /// it is primary.
+    /// Resumes after `last`, the last position of the recovered history, and immediately reports
+    /// the view `Primary`.
     #[must_use]
     pub fn recover(last: Zxid, out: &mut Vec<Output>) -> Solo {
         out.push(Output::View(View::Primary { last }));
         Solo { last, lsn: Lsn::ZERO, failed: false }
     }
 
-    /// Goes on after another history, which has replaced this one on the disk.
+    /// Resumes after `last`, the end of a different history that has replaced this one on disk.
     pub fn go_on_after(&mut self, last: Zxid) {
         self.last = last;
     }
@@ -73,7 +73,7 @@ impl Machine for Solo {
             }
             Input::TimerExpired
             | Input::Durable { .. }
-            // There is nobody to have a link to, and nobody who asks for them.
+            // A standalone server has no peers, so these inputs do not apply.
             | Input::Forward { .. }
             | Input::Answer { .. }
             | Input::Heartbeat { .. }

@@ -1,48 +1,48 @@
-//! An engine as a type, and what it once said of itself; [`EngineKind`](crate::EngineKind) has what
-//! hosts ask now.
+//! The `Engine` trait and its deprecated self-description. Hosts use
+//! [`EngineKind`](crate::EngineKind) instead.
 
-#![allow(deprecated)] // it stays for programs that were written against it
+#![allow(deprecated)] // kept for compatibility with existing programs
 
 use crate::contract::{Input, Output};
 use base::Machine;
 
-/// How an engine's order comes about.
+/// Describes how an engine establishes its order.
 #[deprecated(note = "nobody asks for it: see `EngineKind::capabilities`")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Truths {
     /// The name in the configuration.
     pub name: &'static str,
-    /// Whether one member at a time proposes, and all of its proposals keep their order.
+    /// Whether only one member proposes at a time, and its proposals keep their order.
     pub primary_order: bool,
     /// Whether links to peers must be FIFO.
     pub fifo_links: bool,
     /// How the membership changes.
     pub membership: Membership,
-    /// Which reads it offers beyond the local one.
+    /// The reads that the engine offers in addition to local reads.
     pub reads: Reads,
 }
 
 /// How the membership changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Membership {
-    /// It does not: there is one member.
+    /// The membership is fixed: there is only one member.
     Alone,
-    /// By an entry of the order, which both configurations must take.
+    /// Through a log entry that both the old and the new configuration must accept.
     ByEntry,
 }
 
 /// Which reads an engine offers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reads {
-    /// Every read is linearizable: there is nobody to lag behind.
+    /// Every read is linearizable, because a single member cannot lag.
     Always,
-    /// After a round to a quorum.
+    /// Reads are linearizable after a round trip to a quorum.
     QuorumRound,
 }
 
 /// A total-order broadcast engine.
 pub trait Engine: Machine<Input = Input, Output = Output> {
-    /// What is true of every run of it.
+    /// The static properties of the engine.
     #[deprecated(note = "nobody asks for it: see `EngineKind::capabilities`")]
     const TRUTHS: Truths = Truths {
         name: "",

@@ -1,62 +1,67 @@
-//! What a member may do at a moment, and what became of what it asked for.
+//! Views, which say what a member may currently do, and the outcomes of its proposals.
 
 use base::{NodeId, Zxid};
 
-/// What an engine puts into its order, which decides where the service works out what a request does.
+/// What an engine orders. This determines where the service computes the effect of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Order {
-    /// Transactions of one primary at a time. Its service knows all that comes before them, so it
-    /// works out what a request changes, and every member only applies that.
+    /// Transactions from one primary at a time. The primary's service knows all preceding
+    /// transactions, so it computes the changes that a request makes, and every member only applies
+    /// them.
     Transactions,
-    /// Requests of all members. Nobody knows what is delivered before a request, so each member finds
-    /// out what it does, and whether it fails, when it is delivered there.
+    /// Requests from all members. A proposer cannot know what will be delivered before its request,
+    /// so each member executes the request on delivery and determines then whether it fails.
     ///
-    /// A request that is worked out on another state does something else. So such an engine promises
-    /// more than others:
-    /// - What is delivered is final. It is never taken back, by [`Output::ResetTo`](crate::Output) or
-    ///   by a crash: a member that starts again delivers everything behind its state, from its log or
-    ///   from other members. What the state holds already may come again, and is passed over.
-    /// - All members deliver the same requests at the same positions. Positions rise; there may be
-    ///   gaps between them.
-    /// - [`View::Primary`] says what is void, so that no outcome is unknown while it lasts. All else
-    ///   that a member has proposed comes back to it with its mark, in the order in which it proposed:
-    ///   the service would propose again what comes without.
-    /// - A proposal is rejected only because the disk has failed. One that the engine cannot take yet
-    ///   waits there.
-    /// - Its log is in a journal ([`Store::Journal`](crate::Store)), since ZooKeeper's logs hold
-    ///   transactions.
+    /// Executing a request against a different state gives a different result. Such an engine
+    /// therefore gives additional guarantees:
+    /// - Deliveries are final. Neither [`Output::ResetTo`](crate::Output) nor a crash rolls them
+    ///   back: a restarted member delivers every entry after its state, from its own log or from
+    ///   other members. Entries that the state already includes may be delivered again, and are
+    ///   skipped.
+    /// - All members deliver the same requests at the same positions. Positions increase, but may
+    ///   have gaps.
+    /// - [`View::Primary`] defines which proposals were dropped, so no outcome is unknown while
+    ///   that view lasts. All other proposals are delivered to their proposer with their tags, in
+    ///   proposal order. If the tag were missing, the service would propose the request again.
+    /// - A proposal is rejected only if the disk has failed. The engine queues proposals that it
+    ///   cannot accept yet.
+    /// - The log is stored in a journal ([`Store::Journal`](crate::Store)), because ZooKeeper's
+    ///   logs hold transactions.
     Requests,
 }
 
-/// What this member may do now. The engine tells each change in one stream with the deliveries.
+/// What this member may currently do. The engine reports view changes in order with the deliveries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum View {
-    /// It may propose, and its proposals keep their order. The first one follows `last`.
+    /// This member may propose, and its proposals keep their order. The first proposal follows
+    /// `last`.
     ///
-    /// Over an engine that orders requests ([`Order`]) this member belongs to a component that
-    /// decides. All members of it may propose at the same time, and `last` is only the last position
-    /// that is delivered. This view comes again whenever a member has joined the component or is lost,
-    /// without a [`View::WithoutQuorum`] before it. What this member proposed before it, and what was
-    /// not delivered before it, will never be delivered, on any member. The service proposes it again
-    /// if it still wants it. The same is true of what [`Input::Proposed`](crate::Input) has brought if
-    /// this view is among the outputs that answer that input. Questions about reads that have no answer
-    /// yet are forgotten, too, and are asked again.
+    /// With an engine that orders requests ([`Order`]), this view means that the member belongs to
+    /// a component that can commit. All members of the component may propose concurrently, and
+    /// `last` is merely the last delivered position. The engine repeats this view whenever a member
+    /// joins or leaves the component, without a [`View::WithoutQuorum`] in between.
+    ///
+    /// With such an engine, a proposal that this member made before the view and that was not
+    /// delivered before it will never be delivered on any member. The service proposes it again if
+    /// it is still needed. This includes the proposals of an [`Input::Proposed`](crate::Input)
+    /// whose outputs contain this view. Pending read requests are dropped too, and the service
+    /// repeats them.
     Primary {
-        /// The last position that is taken.
+        /// The last position in use.
         last: Zxid,
     },
-    /// It serves what is delivered. What its clients want changed goes to the primary, by
+    /// This member serves the delivered state, and forwards its clients' writes to the primary with
     /// [`Input::Forward`](crate::Input::Forward).
     Replica {
         /// The member that is primary.
         primary: NodeId,
     },
-    /// It has no quorum, or has not found its leader yet. The outcome of all that was proposed or
-    /// forwarded and not yet delivered is unknown. From now on the service must not propose, also
-    /// while deliveries from before are still being applied. Over an engine that orders requests
-    /// deliveries can go on in this view, those of a member that starts or catches up for example.
+    /// This member has no quorum, or has not found its leader yet. The outcome of every undelivered
+    /// proposal and forwarded request is unknown. From now on the service must not propose, even
+    /// while it is still applying earlier deliveries. With an engine that orders requests,
+    /// deliveries can continue in this view, for example while a member starts or catches up.
     WithoutQuorum,
-    /// Its disk has failed: it says nothing more until it is started again.
+    /// This member's disk has failed. The engine emits nothing more until it is restarted.
     Silent,
 }
 
@@ -67,39 +72,40 @@ impl View {
     pub const Apart: View = View::WithoutQuorum;
 }
 
-/// What a read must see.
+/// The consistency level of a read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReadLevel {
-    /// All that the primary has proposed so far, if it still is the primary: ZooKeeper's `sync`. A
-    /// primary that was replaced without knowing it may answer, too. It is not asked for where all
-    /// members propose.
+    /// The read sees everything that the primary has proposed so far, provided that it is still the
+    /// primary. This is ZooKeeper's `sync`. A primary that does not yet know that it was replaced
+    /// may also respond. This level is not used with engines in which all members propose.
     Proposed,
-    /// All that any member had decided before the read was asked for. So the engine makes sure that
-    /// nobody else has become primary, which takes a round to a quorum or a lease.
+    /// The read sees everything that any member committed before the read was requested. The engine
+    /// must confirm that no other member has become primary, which takes a round trip to a quorum
+    /// or a lease.
     Linearizable,
 }
 
-/// What became of a proposal.
+/// The outcome of a proposal that was not delivered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Decision {
-    /// It never got a position in the order, and never will: it may be proposed again.
+    /// The proposal has no position in the order and never will, so it is safe to retry.
     Rejected(Refusal),
-    /// It may or may not have one; only the order itself can tell. Proposed again, it could count
-    /// twice.
+    /// The proposal may or may not have a position; only later deliveries show which. A retry could
+    /// apply it twice.
     Unknown,
 }
 
-/// Why a proposal was not taken.
+/// The reason why a proposal was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Refusal {
-    /// The position that it names does not follow the last one.
+    /// The proposal's position does not follow the last one.
     OutOfOrder,
     /// This member is not primary.
     NotPrimary,
     /// The disk has failed.
     DiskFailed,
-    /// It is larger than the engine takes, or too many proposals are under way.
+    /// The proposal exceeds the engine's size limit, or too many proposals are in flight.
     Full,
-    /// It changes the members, and the last change of them is still under way.
+    /// The proposal is a reconfiguration, and the previous one is still in progress.
     Reconfiguring,
 }

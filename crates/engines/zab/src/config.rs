@@ -1,6 +1,6 @@
-//! What the host gives an engine at its start: settings, and what is on the disk.
+//! The settings and the durable state that the host passes to the engine at startup.
 //!
-//! The names in parentheses are those of `zoo.cfg`; the defaults are ZooKeeper's.
+//! Names in parentheses are `zoo.cfg` keys. The defaults are ZooKeeper's.
 
 use base::{NodeId, Zxid};
 use broadcast::Item;
@@ -10,110 +10,110 @@ use wire::quorum::Membership;
 /// The settings of one member's engine. They do not change while it runs.
 #[derive(Clone, Debug, Hash)]
 pub struct Config {
-    /// This member's id (`myid`). No two servers may have the same one: the second is refused.
+    /// This member's id (`myid`). It must be unique: a second server with the same id is rejected.
     pub me: NodeId,
-    /// The last configuration that is known to be committed; its version is 0 if it never changed.
-    /// The first one must be the same on all members, or two groups of them could elect two
-    /// leaders.
+    /// The last configuration known to be committed; its version is 0 if it has never changed. The
+    /// initial configuration must be the same on all members, or two groups could each elect a
+    /// leader.
     pub committed: Membership,
-    /// A later configuration that this member has seen, whose commit it does not know of. As long
-    /// as there is one, decisions need a quorum of both.
+    /// A later configuration that this member has seen but does not know to be committed. While
+    /// there is one, decisions need a quorum of both configurations.
     pub last_seen: Option<Membership>,
-    /// Whether the members can be changed while the ensemble runs (`reconfigEnabled`). Without it
-    /// entries that name a configuration are ordinary entries.
+    /// Whether dynamic reconfiguration is enabled (`reconfigEnabled`). If not, entries that contain
+    /// a configuration are treated as ordinary entries.
     pub reconfig: bool,
-    /// Whether members may have several addresses each (`multiAddress.enabled`). Members older than
-    /// 3.6 cannot read the messages that this brings.
+    /// Whether a member may have several addresses (`multiAddress.enabled`). ZooKeeper servers
+    /// older than 3.6 cannot read the resulting messages.
     pub multi_address: bool,
-    /// Whether the ports for other members are open on all addresses of the machine, and not only
-    /// on those in the configuration (`quorumListenOnAllIPs`). For machines that are reached by an
-    /// address that is not their own.
+    /// Whether the peer ports are bound on all interfaces, not only on the configured addresses
+    /// (`quorumListenOnAllIPs`). Use it for machines that are reached through an address that is
+    /// not local to them.
     pub listen_on_all: bool,
-    /// The port on which followers serve observers (`observerMasterPort`). An observer then looks
-    /// for such a follower, which takes load off the leader. `None` if observers connect to the
+    /// The port on which followers serve observers (`observerMasterPort`). If it is set, observers
+    /// connect to a follower, which takes load off the leader. `None` if observers connect to the
     /// leader.
     pub observer_port: Option<u16>,
-    /// Times and sizes.
+    /// Timeouts and size limits.
     pub limits: Limits,
 }
 
-/// Times and sizes.
+/// Timeouts and size limits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Limits {
-    /// The unit of the next two (`tickTime`). Default: 2 s. A leader pings its learners twice in a
-    /// tick.
+    /// The time unit of `init` and `sync` (`tickTime`). Default: 2 s. A leader pings its learners
+    /// twice per tick.
     pub tick: Duration,
-    /// How many ticks each phase before broadcast may take, and how long a learner may be silent
-    /// until it has joined (`initLimit`). Default: 10.
+    /// The timeout, in ticks, for each phase before broadcast, and for a silent learner that has
+    /// not joined yet (`initLimit`). Default: 10.
     ///
-    /// It must cover the transfer of the largest state and the time to store it. If it is too
-    /// short, a member that is far behind is given up each time before it has joined, and a new
-    /// leader finds no quorum.
+    /// It must be long enough to transfer and store the largest snapshot. If it is too short, a
+    /// member that is far behind times out on every attempt to join, and a new leader cannot gather
+    /// a quorum.
     pub init: u32,
-    /// After how many silent ticks a leader gives up a learner that has joined, and a learner its
-    /// leader (`syncLimit`); a follower may take as long to acknowledge a proposal. Default: 5.
+    /// The timeout, in ticks, after which a leader drops a silent learner that has joined, and a
+    /// learner leaves a silent leader (`syncLimit`). A follower has the same time to acknowledge a
+    /// proposal. Default: 5.
     ///
-    /// It must be longer than any pause of a healthy process or disk, or members leave for nothing.
-    /// If it is long, it takes as long until a machine that died without a word is noticed; a
-    /// process that ends is noticed at once by its connections.
+    /// It must be longer than any pause of a healthy process or disk, or members are dropped
+    /// needlessly. It is also the time needed to detect a machine that fails silently. A process
+    /// that exits is detected immediately, because its connections close.
     pub sync: u32,
-    /// How long an election goes on after a quorum agrees, in case a voter that has not been heard
-    /// has a better history. Default: 200 ms. Take more than a round trip: a leader that lacks
-    /// entries must refuse the members that have them, and if it finds no quorum without them,
-    /// there is another election. Voters that cannot be reached are not waited for.
+    /// How long an election continues after a quorum agrees, in case a voter that has not responded
+    /// yet has a better history. Default: 200 ms. It should exceed one round trip: a leader that
+    /// lacks entries must reject the members that have them, and another election follows if it has
+    /// no quorum without them. The election does not wait for unreachable voters.
     pub finalize_wait: Duration,
-    /// How long a member that looks for a leader waits before it repeats its vote. The time doubles
-    /// with each repetition. Default: 200 ms.
+    /// How long a looking member waits before it retransmits its vote. The interval doubles with
+    /// each retransmission. Default: 200 ms.
     pub notify_min: Duration,
-    /// The longest time between two repetitions of a vote. Default: 1 min. Votes that change are
-    /// sent at once, so this matters only if a message was lost with its connection.
+    /// The maximum interval between retransmissions of a vote. Default: 1 min. A changed vote is
+    /// sent immediately, so this matters only if a message was lost when a connection failed.
     pub notify_max: Duration,
-    /// The longest pause before a member tries to connect to its leader again. Default: 100 ms. The
-    /// first pause is 2 ms, for a new leader opens its port at once.
+    /// The maximum backoff before a member tries again to connect to its leader. Default: 100 ms.
+    /// The initial backoff is 2 ms, because a new leader opens its port immediately.
     pub connect_retry: Duration,
-    /// How long a connection to the election port may take until the other side has said its id.
-    /// Default: 10 s.
+    /// How long the peer on a new election connection may take to send its id. Default: 10 s.
     pub opening: Duration,
-    /// How many decided entries stay in memory for learners that are behind (`commitLogCount`).
-    /// Default: 500. A learner that needs older ones is served from the log on the disk, or with
-    /// the whole state. So take what is written while a member restarts.
+    /// The number of committed entries kept in memory for lagging learners (`commitLogCount`).
+    /// Default: 500. A learner that needs older entries is served from the log on disk or with a
+    /// snapshot, so choose about the number of writes that occur while a member restarts.
     pub recent_entries: usize,
-    /// How many bytes those entries may take. Default: 64 MiB. The limit that is reached first
-    /// counts.
+    /// The maximum total size of those entries, in bytes. Default: 64 MiB. Whichever limit is
+    /// reached first applies.
     pub recent_bytes: usize,
-    /// The largest packet that is accepted from another member, in bytes. Default: 4 MiB. It must
-    /// hold the largest transaction, and be the same everywhere: a follower with a smaller limit
-    /// closes the connection at such a transaction, each time, and never catches up.
+    /// The maximum size of a packet from another member, in bytes. Default: 4 MiB. It must fit the
+    /// largest transaction and be the same on all members: a follower with a smaller limit closes
+    /// the connection every time it receives such a transaction, and never catches up.
     pub packet_size_max: usize,
-    /// Whether learners always get the whole state, however little they lack (`forceSnapshotSync`).
-    /// For tests and repairs: each restart of a member costs a transfer.
+    /// Whether learners always receive a snapshot, however few entries they lack
+    /// (`forceSnapshotSync`). Intended for tests and repairs, because every restart of a member
+    /// then costs a state transfer.
     pub force_snapshot: bool,
     /// Whether learners that are too far behind for the entries in memory may be served from the
     /// log on the disk.
     pub read_log: ReadLogLimit,
-    /// How many learners may be sent the whole state at a time (`leader.maxConcurrentSnapSyncs`).
-    /// Default: 10. It bounds the load on the leader after an election. Only observers wait for
-    /// their turn: followers may be needed for a quorum.
+    /// The maximum number of concurrent snapshot transfers to learners
+    /// (`leader.maxConcurrentSnapSyncs`). Default: 10. It bounds the load on the leader after an
+    /// election. Only observers are throttled, because followers may be needed for a quorum.
     pub snapshots_max: usize,
-    /// How many learners may be sent a difference at a time (`leader.maxConcurrentDiffSyncs`).
-    /// Default: 100. Again only observers wait.
+    /// The maximum number of concurrent DIFF synchronizations (`leader.maxConcurrentDiffSyncs`).
+    /// Default: 100. Only observers are throttled.
     pub differences_max: usize,
-    /// How long a new leader goes on waiting for a quorum when a voter that elected it has begun to
-    /// look for another one (`leader.maxTimeToWaitForEpoch`). Default: `None`, which is as long as
+    /// How long a new leader keeps waiting for a quorum after a voter that elected it has started a
+    /// new election (`leader.maxTimeToWaitForEpoch`). Default: `None`, which means
     /// [`Limits::gather_time`].
     pub disloyal_wait: Option<Duration>,
-    /// At which counter a leader steps down, so that a new epoch begins at 1 again. The last batch
-    /// may go a little beyond it, so it must leave some room below `u32::MAX`.
+    /// The zxid counter at which a leader steps down, so that a new epoch restarts the counter
+    /// at 1. The last batch may overshoot it slightly, so it must leave headroom below `u32::MAX`.
     pub counter_max: u32,
 }
 
-/// Whether the log on the disk may serve learners.
+/// Whether learners may be synchronized from the log on disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum ReadLogLimit {
-    /// Never: such a learner gets the whole state.
+    /// Never. A learner that is too far behind receives a snapshot.
     Never,
-    /// Yes. The host decides how far back it reads, and reads nothing if the state is the smaller
-    /// thing to send.
+    /// The host decides how far back to read, and reads nothing if a snapshot would be smaller.
     Host,
 }
 
@@ -143,47 +143,47 @@ impl Default for Limits {
 }
 
 impl Limits {
-    /// `init` ticks: how long a phase before broadcast may take.
+    /// The timeout for each phase before broadcast: `init` ticks.
     #[must_use]
     pub fn init_time(&self) -> Duration {
         self.tick * self.init
     }
 
-    /// How long a member that has decided an election waits for its leader or its quorum. The
-    /// others may still be waiting for a better vote, for [`Limits::finalize_wait`] at most.
-    /// Deviation: ZooKeeper's members give each other up after [`Limits::init_time`], and never
-    /// meet if that is shorter than the wait for a vote.
+    /// How long a member waits for its leader or its quorum after it has decided an election. The
+    /// other members may still be waiting for a better vote, for up to [`Limits::finalize_wait`].
+    /// Deviation: ZooKeeper's members time out after [`Limits::init_time`], and never connect if
+    /// that is shorter than the wait for a better vote.
     #[must_use]
     pub fn gather_time(&self) -> Duration {
         self.init_time() + self.finalize_wait
     }
 
-    /// `sync` ticks: how long a member that has joined may be silent.
+    /// The timeout for a silent member that has joined: `sync` ticks.
     #[must_use]
     pub fn sync_time(&self) -> Duration {
         self.tick * self.sync
     }
 }
 
-/// What a member finds on its disk when it starts. Nothing of it may be left out: a member that
-/// forgets a promise or an entry can undo what was decided.
+/// The state that a member recovers from disk at startup. It must be complete: a member that
+/// forgets a promise or an entry can cause committed entries to be lost.
 #[derive(Clone, Debug, Default, Hash)]
 pub struct Durable {
-    /// The largest epoch that it promised to take part in (file `acceptedEpoch`).
+    /// The largest epoch that this member has promised to take part in (file `acceptedEpoch`).
     pub accepted_epoch: i64,
-    /// The last epoch whose initial history it has taken over completely (file `currentEpoch`).
-    /// Never larger than the accepted one.
+    /// The last epoch whose initial history this member has completely adopted (file
+    /// `currentEpoch`). Never larger than the accepted epoch.
     pub current_epoch: i64,
-    /// The zxid of the last entry in its log. The service has applied all of the log.
+    /// The zxid of the last entry in the log. The service has applied the whole log.
     pub last: Zxid,
-    /// The last entries of the log, without a gap, for learners that are behind. May be empty.
+    /// The most recent log entries, without gaps, for lagging learners. May be empty.
     pub recent: Vec<(Zxid, Item)>,
-    /// Whether this member had a disk before, and lost it. It has then forgotten its promises, so
-    /// it does not vote until it has taken over the history of a leader. A state that it was sent
-    /// since may be incomplete, and is fetched again.
+    /// Whether this member has lost its disk. It has then forgotten its promises, so it does not
+    /// vote until it has adopted a leader's history. A snapshot that it has received since the loss
+    /// may be incomplete, and is fetched again.
     pub is_lost: bool,
-    /// The version of the configuration that the service's state shows; 0 if it shows none. This
-    /// member believes nobody who names an earlier one.
+    /// The version of the configuration stored in the service's state, or 0 if there is none. This
+    /// member ignores earlier configurations that other members report.
     pub configuration: i64,
 }
 

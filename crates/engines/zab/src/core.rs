@@ -1,4 +1,4 @@
-//! What all roles of a member share.
+//! The state that all roles of a member share.
 
 use crate::config::{ACCEPTED_EPOCH, CURRENT_EPOCH, Config, Durable, Limits};
 use crate::election::{OtherFiles, Settings, Vote};
@@ -15,7 +15,7 @@ use std::time::Duration;
 use trace::Event;
 use wire::quorum::Address;
 
-/// The part of a member that outlives its roles: it looks for a leader, leads and follows with it.
+/// The state of a member that survives role changes between looking, leading and following.
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct Core {
     pub(crate) me: NodeId,
@@ -30,26 +30,26 @@ pub(crate) struct Core {
     pub(crate) accepted_epoch: i64,
     /// The epoch whose initial history this member has.
     pub(crate) current_epoch: i64,
-    /// The logical clock of elections: how many this process has seen.
+    /// The logical clock of elections: the number of rounds that this process has seen.
     pub(crate) round: i64,
-    /// The vote that won the last election: what this member answers to others that look.
+    /// The vote that won the last election. This member sends it in response to looking members.
     pub(crate) elected: Vote,
     /// The round of that election.
     pub(crate) elected_round: i64,
-    /// Whether this member's state cannot be used: it could not go back to where a leader cut the
-    /// log. The next leader must send its whole state, and until then this member does not vote for
-    /// itself.
+    /// Whether this member's state is unusable, because it could not be rolled back to where a
+    /// leader truncated the log. The next leader must send a snapshot, and until then this member
+    /// does not vote for itself.
     pub(crate) wants_snapshot: bool,
-    /// [`Durable::is_lost`], until this member has taken over the history of an epoch again: its
-    /// votes and promises count for nothing.
+    /// [`Durable::is_lost`], until this member has adopted the history of an epoch again. While it
+    /// is set, this member's votes and promises do not count.
     pub(crate) is_lost: bool,
-    /// [`Durable::configuration`]: earlier configurations that others name are not believed.
+    /// [`Durable::configuration`]. Earlier configurations reported by other members are ignored.
     pub(crate) shown_configuration: i64,
     /// The configuration in the service's state when that was last loaded or replaced.
     pub(crate) shown: Shown,
     /// The ensemble's identity as this member has stored it; `None` if the host keeps none.
     pub(crate) identity: Option<Identity>,
-    /// The identity that this member gives to an ensemble without one.
+    /// The identity that this member assigns to an ensemble that has none.
     pub(crate) unused_identity: Identity,
     /// [`Safeguards::with_empty_vote_guard`].
     pub(crate) guards_empty_vote: bool,
@@ -60,18 +60,18 @@ pub(crate) struct Core {
     pub(crate) guards_standalone_data: bool,
     pub(crate) other_files: OtherFiles,
     pub(crate) settings: Settings,
-    /// The largest epoch that any voter has told this member it promised. If this member leads, it
-    /// proposes a later one.
+    /// The largest promised epoch that any voter has reported to this member. As leader, this
+    /// member proposes a later one.
     pub(crate) foreseen: i64,
-    /// How often in a row this member began to follow and did not get to serve. The more often, the
-    /// longer it waits before it connects again.
+    /// The number of consecutive attempts to follow that failed before this member could serve. The
+    /// reconnect backoff grows with it.
     pub(crate) setbacks: u32,
-    /// How often this observer has looked for a follower that serves observers.
+    /// The number of times that this observer has searched for an observer master.
     pub(crate) masters_asked: u64,
-    /// The member that leads by the new configuration. It takes over without an election when this
+    /// The leader designated by the new configuration. It takes over without an election when this
     /// member's role ends.
     pub(crate) designated: Option<NodeId>,
-    /// The number of the last connection that was dialled.
+    /// The id of the last outgoing connection.
     links: u64,
 }
 
@@ -116,8 +116,8 @@ impl Core {
         }
     }
 
-    /// The addresses to listen on for these, which others connect to: the same, or the same ports
-    /// on every interface (`quorumListenOnAllIPs`).
+    /// Maps advertised addresses to the addresses to bind: either the same ones, or the same ports
+    /// on all interfaces (`quorumListenOnAllIPs`).
     pub(crate) fn listen_addresses(&self, addresses: &Addresses) -> Addresses {
         if !self.listen_on_all {
             return addresses.clone();
@@ -130,16 +130,17 @@ impl Core {
         everywhere.into_iter().collect()
     }
 
-    /// The addresses at which a member serves observers while it follows, if there is a port for
-    /// that.
+    /// The addresses at which a member serves observers while it is a follower, if an observer port
+    /// is configured.
     pub(crate) fn observer_addresses(&self, of: NodeId) -> Option<Addresses> {
         self.ensemble.observer_addresses(of, self.observer_port?)
     }
 
-    /// The followers that an observer asks to serve it, one after the other. Each observer begins
-    /// with another one, and with another one each time, so that they share the followers. The
-    /// leader comes last, and only if no follower has served the observer for long. Empty if
-    /// observers go to the leader anyway. Deviation: ZooKeeper shuffles, and never asks the leader.
+    /// The followers that an observer tries as its observer master, in order. The starting point
+    /// differs between observers and between attempts, which spreads the load. The leader is added
+    /// at the end only after many failed attempts. Empty if observers connect directly to the
+    /// leader.
+    /// Deviation: ZooKeeper shuffles the list and never tries the leader.
     pub(crate) fn masters(&mut self, leader: NodeId) -> VecDeque<NodeId> {
         if self.observer_port.is_none() || !is_observer(self) {
             return VecDeque::new();
@@ -157,14 +158,14 @@ impl Core {
         masters
     }
 
-    /// A number for a connection that is about to be dialled.
+    /// Allocates an id for a new outgoing connection.
     pub(crate) fn next_link(&mut self) -> LinkId {
         self.links += 1;
         LinkId(self.links)
     }
 
-    /// Promises to take part in no epoch before this one. The promise may be sent when the journal
-    /// record that is returned is durable.
+    /// Promises not to take part in any earlier epoch. The promise may be sent once the returned
+    /// journal record is durable.
     pub(crate) fn promise(&mut self, epoch: i64, out: &mut Vec<Output>) -> Lsn {
         assert!(epoch > self.accepted_epoch, "promises only grow");
         self.accepted_epoch = epoch;
@@ -172,11 +173,11 @@ impl Core {
         self.history.persist(record, out)
     }
 
-    /// Writes that the log holds the whole initial history of the epoch. To be called behind the
-    /// last entry of it: this record must not be durable without them.
+    /// Records that the log holds the whole initial history of the epoch. Call it after persisting
+    /// the last entry of that history: this record must not become durable before the entries.
     ///
-    /// A member that had lost its disk may vote again from now on: whatever it had acknowledged
-    /// before and was decided is in that history.
+    /// A member that had lost its disk may vote again from now on, because that history contains
+    /// every committed entry that it had acknowledged.
     pub(crate) fn install(&mut self, epoch: i64, out: &mut Vec<Output>) -> Lsn {
         assert!(epoch >= self.current_epoch && epoch <= self.accepted_epoch, "promised before");
         (self.current_epoch, self.is_lost, self.has_abstained) = (epoch, false, false);
@@ -184,14 +185,14 @@ impl Core {
         self.history.persist(record, out)
     }
 
-    /// How good this member's history is, as votes compare it: by the epoch first, then by its end.
+    /// The key by which votes rank this member's history: the current epoch, then the last zxid.
     pub(crate) fn standing(&self) -> (i64, Zxid) {
         (self.current_epoch, self.history.last())
     }
 }
 
-/// What a member that has lost its disk names as the end of its history: its promise does not
-/// count.
+/// The last zxid that a member reports after it has lost its disk. It signals that the member's
+/// promise does not count.
 pub(crate) const NOT_INITIALISED: Zxid = Zxid(-1);
 
 /// Adds an event to the trace.
@@ -199,19 +200,20 @@ pub(crate) fn tell(event: trace::Ensemble, out: &mut Vec<Output>) {
     out.push(Output::Trace(Event::Ensemble(event)));
 }
 
-/// How many searches for a follower may fail before an observer asks the leader as well. When
-/// nobody answers, a search takes a second.
+/// The number of failed searches for an observer master after which an observer also tries the
+/// leader. A search takes one second if no follower responds.
 const SETBACKS_MAX: u32 = 10;
 
-/// The last epoch whose zxids are positive numbers. A member that names a later one is wrong.
+/// The last epoch whose zxids are positive numbers. A later epoch from another member is invalid.
 pub(crate) const EPOCH_MAX: i64 = i32::MAX as i64;
 
-/// Whole milliseconds, for events.
+/// Converts a duration to whole milliseconds, for trace events.
 pub(crate) fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// The zxid at which an epoch begins: no entry ever has it, the first one has the counter 1.
+/// The zxid at which an epoch begins. No entry has this zxid, because the first entry has counter
+/// 1.
 pub(crate) const fn epoch_start(epoch: i64) -> Zxid {
     Zxid(epoch << 32)
 }

@@ -1,4 +1,4 @@
-//! The engine: gives each input to the role that this member has, and changes the role when it
+//! The engine: dispatches each input to the member's current role, and switches roles when one
 //! ends.
 
 mod start;
@@ -23,27 +23,27 @@ pub struct Zab {
     pub(crate) core: Core,
     mesh: Mesh,
     pub(crate) role: Role,
-    /// The last votes of voters that look for a leader while this member has one. If it loses its
-    /// leader, it counts these votes, for they are not sent again soon.
+    /// The last votes of voters that are looking while this member has a leader. If it loses its
+    /// leader, it counts these votes, because they will not be retransmitted soon.
     looking: BTreeMap<NodeId, Heard>,
 }
 
-/// The role of a member, with what only that role knows.
+/// The role of a member, with the state that is specific to that role.
 #[derive(Clone, Debug, Hash)]
 pub(crate) enum Role {
     Looking(Box<Looking>),
     Learning(Box<Learning>),
     Leading(Box<Leading>),
-    /// The disk has failed. This member takes part in nothing until it is started again.
+    /// The disk has failed. This member is inactive until it is restarted.
     Silent,
 }
 
-/// An error is the reason why a role has ended.
+/// The result of a role's handler. An error means that the role has ended, and gives the reason.
 type Ended = Result<(), String>;
 
 impl Zab {
-    /// Leaves the role if it has ended. The member that a new configuration names leads at once;
-    /// without one there is an election.
+    /// Leaves the role if it has ended. If a new configuration designates a leader, that member
+    /// takes over immediately. Otherwise an election starts.
     fn ended(&mut self, ended: Ended, now: Time, out: &mut Vec<Output>) {
         let Err(reason) = ended else { return };
         match &self.role {
@@ -78,7 +78,7 @@ impl Zab {
         }
     }
 
-    /// Decides the election at once if this member alone is a quorum.
+    /// Decides the election immediately if this member alone is a quorum.
     fn look_again(&mut self, now: Time, out: &mut Vec<Output>) {
         let Role::Looking(looking) = &mut self.role else { return };
         if looking.deadline() <= now {
@@ -87,7 +87,7 @@ impl Zab {
         }
     }
 
-    /// Leads or follows, as the election was decided.
+    /// Becomes leader or learner according to the outcome of the election.
     fn decided(&mut self, decided: Option<Decided>, now: Time, out: &mut Vec<Output>) {
         let Some(Decided { vote, supporters: electors }) = decided else { return };
         let core = &mut self.core;
@@ -157,7 +157,7 @@ impl Zab {
                 learning.observer_came(link, now, out);
             }
             Role::Leading(_) | Role::Learning(_) | Role::Looking(_) | Role::Silent => {
-                out.push(Output::Close { link }); // it was meant for a role that is over
+                out.push(Output::Close { link }); // the role it was meant for has ended
             }
         }
     }
@@ -184,9 +184,10 @@ impl Zab {
         self.ended(ended, now, out);
     }
 
-    /// The oracle of two voters has said whether this one may go on without the other. Until it has
-    /// spoken, there is no oracle. It must never say yes to both, and only to the one that led last,
-    /// or followed it to its end: what one has decided alone, the other does not have.
+    /// Reports whether the oracle allows this voter to continue without the other one, in an
+    /// ensemble of two voters. Until the first call, there is no oracle. The oracle must never
+    /// allow both voters. It may allow only the voter that led last, or that followed the last
+    /// leader to the end, because entries that one voter commits alone are missing on the other.
     pub fn oracle_says(&mut self, now: Time, may_go_on: bool, out: &mut Vec<Output>) {
         if self.core.ensemble.oracle.replace(may_go_on) == Some(may_go_on) {
             return;
@@ -198,7 +199,8 @@ impl Zab {
         self.reach_changed(now, out);
     }
 
-    /// A voter can be reached or not any more: an election does not wait for those that cannot.
+    /// Re-evaluates the election after a voter's reachability has changed. An election does not
+    /// wait for unreachable voters.
     fn reach_changed(&mut self, now: Time, out: &mut Vec<Output>) {
         if let Role::Looking(looking) = &mut self.role {
             let decided = looking.expired(&mut self.core, &mut self.mesh, now, out);
@@ -286,7 +288,7 @@ impl Zab {
         }
     }
 
-    /// Takes part in nothing more: after a failed write nobody knows what is on the disk.
+    /// Stops all participation, because the contents of the disk are unknown after a failed write.
     fn disk_failed(&mut self, out: &mut Vec<Output>) {
         match &self.role {
             Role::Leading(leading) => leading.end(out),
@@ -300,7 +302,7 @@ impl Zab {
         out.push(Output::View(View::Silent));
     }
 
-    /// Hands the learner what became of a state that was sent, or went back.
+    /// Passes the result of a snapshot transfer or a rollback to the learner.
     fn transferred(
         &mut self,
         now: Time,
@@ -375,7 +377,7 @@ impl Machine for Zab {
                     learning.snapshot_received(link);
                 }
             }
-            // ZAB hands over only by a new configuration, and the host shortens the log itself.
+            // ZAB transfers leadership only by reconfiguration, and the host purges the log itself.
             Input::TransferRequested { .. } | Input::Checkpointed { .. } => {}
             Input::LogRead { link, entries } => match &mut self.role {
                 Role::Leading(leading) => leading.log_read(&self.core, link, &entries, out),

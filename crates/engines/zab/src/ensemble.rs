@@ -1,7 +1,6 @@
-//! The members of the ensemble: which of them vote, what is a quorum, and at which addresses they
-//! are.
+//! The members of the ensemble: voters, quorums and addresses.
 //!
-//! While the configuration is changing there are two, the committed one and the next. Every
+//! During a reconfiguration there are two configurations, the committed one and the next. Every
 //! decision then needs a quorum of both, so that neither can decide without the other.
 
 use base::NodeId;
@@ -9,13 +8,13 @@ use broadcast::Addresses;
 use std::collections::BTreeSet;
 use wire::quorum::{Address, Membership, PeerAddress};
 
-/// The configurations that count. Invariant: `next` has a later version than `committed`.
+/// The configurations in effect. Invariant: `next` has a later version than `committed`.
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct Ensemble {
     pub(crate) me: NodeId,
     pub(crate) committed: Membership,
     next: Option<Membership>,
-    /// Whether the oracle lets this member go on alone; `None` if there is no oracle.
+    /// Whether the oracle allows this member to continue alone; `None` if there is no oracle.
     pub(crate) oracle: Option<bool>,
 }
 
@@ -28,13 +27,14 @@ impl Ensemble {
         ensemble
     }
 
-    /// Notes a configuration that may become the committed one. An older one clears the note.
+    /// Records a configuration that may be committed next. If it is not later than the committed
+    /// one, `next` is cleared.
     pub(crate) fn see(&mut self, next: Membership) {
         self.next = Some(next).filter(|next| next.version() > self.committed.version());
     }
 
-    /// Makes this the committed configuration, if it is later than the present one; says whether it
-    /// is.
+    /// Makes this the committed configuration if it is later than the current one. Returns whether
+    /// it did.
     pub(crate) fn activate(&mut self, membership: Membership) -> bool {
         if membership.version() <= self.committed.version() {
             return false;
@@ -54,38 +54,39 @@ impl Ensemble {
         self.next.as_ref()
     }
 
-    /// Whether these are a quorum of every configuration that counts.
+    /// Whether `members` are a quorum of every configuration in effect.
     pub(crate) fn is_quorum(&self, members: &BTreeSet<NodeId>) -> bool {
         let is_quorum = |of: &Membership| of.is_quorum(members.iter().map(|node| sid(*node)));
         is_quorum(&self.committed) && self.next.as_ref().is_none_or(is_quorum)
     }
 
-    /// Whether these decide. They do if they are a quorum, or if this member is the only one of them,
-    /// and the oracle lets it go on without the other voter. `members` must be all that are there:
-    /// as long as the other one is, both decide.
+    /// Whether `members` can decide: either they are a quorum, or they consist of only this member
+    /// and the oracle allows it to continue without the other voter. `members` must include all
+    /// connected voters, because both voters decide as long as the other one is connected.
     pub(crate) fn decides(&self, members: &BTreeSet<NodeId>) -> bool {
         let is_alone = || members.len() == 1 && members.contains(&self.me) && self.has_oracle();
         self.is_quorum(members) || (self.oracle == Some(true) && is_alone())
     }
 
-    /// Whether the oracle leaves it to the other voter to go on alone. Then this member follows it,
-    /// although nobody else does.
+    /// Whether the oracle has chosen the other voter to continue alone. This member then follows
+    /// that voter even though it has no other followers.
     pub(crate) fn yields(&self) -> bool {
         self.oracle == Some(false) && self.has_oracle()
     }
 
-    /// Whether the oracle counts: it decides between two voters only, of which this is one.
+    /// Whether the oracle applies: there are exactly two voters, and this member is one of them.
     fn has_oracle(&self) -> bool {
         self.voters().len() == 2 && self.is_voter(self.me)
     }
 
-    /// Whether these are a quorum of the committed configuration.
+    /// Whether `members` are a quorum of the committed configuration.
     pub(crate) fn is_committed_quorum(&self, members: &BTreeSet<NodeId>) -> bool {
         self.committed.is_quorum(members.iter().map(|node| sid(*node)))
     }
 
-    /// The largest value that those who decide have reached, by the value of each member that is
-    /// there; `None` if these do not decide. With 7, 5 and 3 of three members it is 5.
+    /// The largest value that a deciding set of members has reached, given the value of each
+    /// connected member. `None` if these members cannot decide. For three members with 7, 5 and 3,
+    /// it is 5.
     pub(crate) fn reached<T: Ord>(&self, mut members: Vec<(T, NodeId)>) -> Option<T> {
         if let [(_, only)] = members[..] {
             return members.pop().map(|(value, _)| value).filter(|_| self.decides(&[only].into()));
@@ -112,7 +113,7 @@ impl Ensemble {
         self.committed.is_voter(sid(self.me))
     }
 
-    /// Whether the member may lead: one whose vote has no weight may not.
+    /// Whether the member may lead. A member with zero weight may not.
     pub(crate) fn may_lead(&self, node: NodeId) -> bool {
         self.committed.weight(sid(node)) != 0
     }
@@ -143,7 +144,7 @@ impl Ensemble {
         Some(self.hosts(of)?.iter().map(|peer| which(peer).to_string()).collect())
     }
 
-    /// All addresses of a member, by the committed configuration or else by the next.
+    /// All addresses of a member, from the committed configuration or else from the next one.
     pub(crate) fn hosts(&self, of: NodeId) -> Option<&[PeerAddress]> {
         let server = self.committed.server(sid(of));
         let server = server.or_else(|| self.next.as_ref().and_then(|next| next.server(sid(of))));
@@ -151,12 +152,12 @@ impl Ensemble {
     }
 }
 
-/// A member's id as the protocol writes it.
+/// Converts a node id to the server id used on the wire.
 pub(crate) const fn sid(node: NodeId) -> i64 {
     node.0.cast_signed()
 }
 
-/// A member's id as the protocol has written it.
+/// Converts a server id from the wire to a node id.
 pub(crate) const fn node(sid: i64) -> NodeId {
     NodeId(sid.cast_unsigned())
 }

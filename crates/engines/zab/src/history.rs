@@ -1,18 +1,19 @@
-//! A member's history: the entries of its log, and how many of them are decided.
+//! A member's history: the entries of its log, and how many of them are committed.
 //!
 //! ```text
 //!        on the disk only    in memory: `entries`
 //! zxid   ... (4,7)  (4,8)  | (4,9)  (5,1)  (5,2) | (5,3)  (5,4)
 //!                   ^before                ^committed     ^last
 //! ```
-//! Decided entries stay in memory for learners that come back, the others until they are decided.
-//! Invariant: `entries` has no gap, begins with the decided ones, and ends at `last`; or before it,
-//! if `last` is (e, 0), the beginning of an epoch in which nothing was proposed yet.
+//! Committed entries stay in memory for learners that reconnect. The others stay until they are
+//! committed.
+//! Invariant: `entries` has no gaps, begins with the committed entries, and ends at `last`. It ends
+//! earlier only if `last` is (e, 0), the start of an epoch that has no proposals yet.
 //!
-//! An entry that is logged and not decided stays when this member's role changes: it is part of the
-//! history with which the member votes. Deviation: ZooKeeper applies such entries to its tree
-//! before it votes, and loads the tree anew if they turn out to be void; here they wait until a
-//! leader has a quorum for them.
+//! A logged but uncommitted entry survives a role change: it is part of the history with which the
+//! member votes. Deviation: ZooKeeper applies such entries to its tree before it votes, and reloads
+//! the tree if they are later truncated. Here they are not applied until a leader has a quorum for
+//! them.
 
 use base::{Lsn, Zxid};
 use broadcast::{Context, Item, Output, Record};
@@ -23,34 +24,34 @@ use std::collections::VecDeque;
 pub(crate) struct Entry {
     pub(crate) at: Zxid,
     pub(crate) item: Item,
-    /// The journal record that holds it: the entry is durable here when that is.
+    /// The journal record that holds the entry. The entry is locally durable once that record is.
     pub(crate) lsn: Lsn,
-    /// The mark of the proposal, if this member's service proposed it and waits for the outcome.
+    /// The proposal's tag, if this member's service proposed the entry and is waiting for the
+    /// outcome.
     context: Option<Context>,
 }
 
-/// The history of one member; the picture above shows its zxids.
+/// The history of one member. The diagram in the module documentation shows its zxids.
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct History {
     entries: VecDeque<Entry>,
-    /// How many of `entries` are decided, and so delivered to the service: always the first ones.
+    /// The length of the prefix of `entries` that is committed and delivered to the service.
     delivered: usize,
-    /// The bytes of those.
+    /// The total size of the delivered entries, in bytes.
     delivered_bytes: usize,
-    /// The end of what is decided: the zxid of the last delivered entry, or the beginning of an
-    /// epoch behind it.
+    /// The commit point: the zxid of the last delivered entry, or the start of a later epoch.
     committed: Zxid,
-    /// The end of the history: the zxid of the last entry, or the beginning of an epoch behind it.
+    /// The end of the history: the zxid of the last entry, or the start of a later epoch.
     last: Zxid,
-    /// The zxid right before `entries`: that of the entry there, or the beginning of their epoch.
+    /// The zxid just before `entries`: that of the preceding entry, or the start of their epoch.
     before: Zxid,
     /// The last journal record that was given to the host.
     lsn: Lsn,
-    /// The last journal record that is durable, and all before it.
+    /// The journal record up to which all records are durable.
     durable: Lsn,
     /// The entries that are not durable yet, with their journal records.
     unsynced: VecDeque<(Lsn, Zxid)>,
-    /// The end of the history before the first of those.
+    /// The end of the history before the first entry in `unsynced`.
     synced: Zxid,
     /// [`crate::Limits::recent_entries`].
     entries_max: usize,
@@ -58,14 +59,14 @@ pub(crate) struct History {
     bytes_max: usize,
 }
 
-/// Whether `at` can be the entry right behind `last`: the next one, or the first of a later epoch.
-/// Deviation: ZooKeeper only warns of most gaps, and logs them.
+/// Whether `at` can directly follow `last`: it is the next zxid, or the first of a later epoch.
+/// Deviation: for most gaps, ZooKeeper only warns and writes the entry to its log.
 pub(crate) fn follows(last: Zxid, at: Zxid) -> bool {
     at == last.next() || (at.counter() == 1 && at.epoch() > last.epoch())
 }
 
 impl History {
-    /// The history that was on the disk. All of it is applied.
+    /// Restores the history from disk. All of it is already applied.
     pub(crate) fn recover(
         last: Zxid,
         recent: Vec<(Zxid, Item)>,
@@ -90,15 +91,15 @@ impl History {
         history
     }
 
-    /// Whether `entries` ends where the history does, and its decided part where that of the
-    /// history does. That there is no gap is checked as it grows.
+    /// Whether `entries` ends at `last` and its committed prefix ends at `committed`. Gaps are
+    /// checked when entries are appended.
     fn is_whole(&self) -> bool {
         let ends = |end: Zxid, entry: Zxid| end == entry || (end.counter() == 0 && end > entry);
         let decided = self.delivered.checked_sub(1).map(|last| self.entries[last].at);
         ends(self.last, self.last_entry()) && ends(self.committed, decided.unwrap_or(self.before))
     }
 
-    /// Keeps decided entries in memory that the log holds.
+    /// Caches committed entries that the log already holds.
     fn remember(&mut self, recent: Vec<(Zxid, Item)>) {
         if let Some((first, _)) = recent.first() {
             self.before = Zxid(first.0 - 1);
@@ -120,12 +121,12 @@ impl History {
         self.last
     }
 
-    /// The zxid of the last entry: never the beginning of an epoch.
+    /// The zxid of the last entry. Unlike `last`, it is never the start of an epoch.
     pub(crate) fn last_entry(&self) -> Zxid {
         self.entries.back().map_or(self.before, |entry| entry.at)
     }
 
-    /// The end of what is decided.
+    /// The commit point.
     pub(crate) fn committed(&self) -> Zxid {
         self.committed
     }
@@ -140,12 +141,12 @@ impl History {
         self.before
     }
 
-    /// The entries that are not decided.
+    /// The uncommitted entries.
     pub(crate) fn undecided(&self) -> impl DoubleEndedIterator<Item = &Entry> {
         self.entries.range(self.delivered..)
     }
 
-    /// Appends an entry, and has the host write it to the disk.
+    /// Appends an entry and has the host persist it.
     pub(crate) fn append(
         &mut self,
         at: Zxid,
@@ -164,15 +165,15 @@ impl History {
         self.last = at;
     }
 
-    /// Has the host write a record to the disk; returns its number.
+    /// Has the host persist a record. Returns the record's sequence number.
     pub(crate) fn persist(&mut self, record: Record, out: &mut Vec<Output>) -> Lsn {
         self.lsn = Lsn(self.lsn.0 + 1);
         out.push(Output::Persist { lsn: self.lsn, record });
         self.lsn
     }
 
-    /// The number of the last record. What names it as its gate waits for everything written so
-    /// far.
+    /// The sequence number of the last record. An output gated on it waits for everything written
+    /// so far.
     pub(crate) fn lsn(&self) -> Lsn {
         self.lsn
     }
@@ -182,7 +183,7 @@ impl History {
         lsn <= self.durable
     }
 
-    /// All records up to `upto` are durable. Returns the entries among them that were not before.
+    /// Marks all records up to `upto` as durable. Returns the entries that became durable.
     pub(crate) fn durable(&mut self, upto: Lsn) -> Vec<Zxid> {
         self.durable = self.durable.max(upto);
         let count = self.unsynced.partition_point(|(lsn, _)| *lsn <= self.durable);
@@ -192,13 +193,14 @@ impl History {
         synced
     }
 
-    /// The end of what is durable on this member's disk.
+    /// The end of the history that is durable on this member's disk.
     pub(crate) fn synced(&self) -> Zxid {
         if self.unsynced.is_empty() { self.last } else { self.synced }
     }
 
-    /// Everything up to this zxid is decided: delivers what was not yet. An entry waits for its own
-    /// record, since a quorum of the others may have it before this member's disk does.
+    /// Commits everything up to this zxid and delivers the newly committed entries. Each delivery
+    /// waits for the entry's own record, because a quorum of other members may have the entry
+    /// before the local disk does.
     pub(crate) fn commit(&mut self, upto: Zxid, out: &mut Vec<Output>) {
         while let Some(entry) = self.entries.get_mut(self.delivered).filter(|e| e.at <= upto) {
             let Entry { at, item, lsn, context } = entry.clone();
@@ -212,15 +214,16 @@ impl History {
         debug_assert!(self.is_whole(), "the entries end where the history does");
     }
 
-    /// Begins a new epoch, as its leader. All of the history is decided by then.
+    /// Begins a new epoch as its leader. The whole history must be committed by then.
     pub(crate) fn begin_epoch(&mut self, at: Zxid) {
         assert_eq!(self.delivered, self.entries.len(), "a new epoch begins with a decided history");
         self.last = at;
         self.committed = at;
     }
 
-    /// Ends the epoch that this member has led. Its history ends with an entry again, as it would
-    /// after a restart: a leader of another epoch could not compare (e, 0) with its own history.
+    /// Ends the epoch that this member has led. The history then ends with an entry again, as it
+    /// would after a restart, because the leader of another epoch could not compare (e, 0) with its
+    /// own history.
     pub(crate) fn end_epoch(&mut self) {
         if self.last.counter() == 0 {
             self.last = self.last_entry();
@@ -228,8 +231,8 @@ impl History {
         }
     }
 
-    /// Cuts all entries behind this zxid. Returns whether some of them were applied already, so
-    /// that the state must go back, too.
+    /// Removes all entries after this zxid. Returns whether any of them were already applied, in
+    /// which case the state must be rolled back too.
     pub(crate) fn truncate(&mut self, to: Zxid, out: &mut Vec<Output>) -> bool {
         self.persist(Record::Truncate { to }, out);
         let kept = self.entries.partition_point(|entry| entry.at <= to);
@@ -249,7 +252,8 @@ impl History {
         reaches_decided
     }
 
-    /// The service has another state now, which holds everything up to this zxid.
+    /// Resets the history after the service's state was replaced by one that includes everything up
+    /// to this zxid.
     pub(crate) fn reset(&mut self, at: Zxid, recent: Vec<(Zxid, Item)>) {
         self.entries.clear();
         self.unsynced.clear();
@@ -258,14 +262,14 @@ impl History {
         self.remember(recent);
     }
 
-    /// The service is told no outcome of what it has proposed and what is not decided yet: when
-    /// this member stops leading, that is unknown.
+    /// Drops the tags of uncommitted proposals, so that the service gets no outcome for them. Their
+    /// outcome is unknown once this member stops leading.
     pub(crate) fn forget_contexts(&mut self) {
         self.entries.range_mut(self.delivered..).for_each(|entry| entry.context = None);
     }
 
-    /// Drops decided entries from memory beyond the limits. Entries that are not durable here stay,
-    /// for a state that is sent to a learner does not hold them yet.
+    /// Evicts committed entries from memory to stay within the limits. Entries that are not locally
+    /// durable are kept, because a snapshot sent to a learner would not include them yet.
     fn trim(&mut self) {
         let synced = self.synced();
         while self.delivered > self.entries_max

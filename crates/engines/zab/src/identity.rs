@@ -1,13 +1,13 @@
 //! The identity of an ensemble, which keeps members of two ensembles from joining each other.
 //!
-//! A leader without an identity draws one, and every learner stores that of its leader. At first it
-//! is *tentative*, and the next leader may replace it. When all voters have stored it, no leader can
-//! have another one, and it becomes *confirmed*. A member with a confirmed identity refuses votes
-//! and leaders that carry a different one.
+//! A leader without an identity generates a random one, and every learner stores its leader's. At
+//! first the identity is *tentative*, and the next leader may replace it. Once all voters have
+//! stored it, no leader can have a different one, and it becomes *confirmed*. A member with a
+//! confirmed identity rejects votes and leaders that carry a different one.
 //!
-//! The identity travels as a suffix of notifications, FOLLOWERINFO, OBSERVERINFO, LEADERINFO and
-//! PING. ZooKeeper ignores the suffix and sends none. So an ensemble with such a voter never
-//! confirms an identity, and a message without a suffix is never refused.
+//! The identity is sent as a suffix of notifications, FOLLOWERINFO, OBSERVERINFO, LEADERINFO and
+//! PING. ZooKeeper ignores the suffix and sends none. An ensemble with a ZooKeeper voter therefore
+//! never confirms an identity, and a message without a suffix is never rejected.
 
 use crate::core::{Core, tell};
 use broadcast::{Output, Record};
@@ -54,10 +54,10 @@ impl Core {
         }
     }
 
-    /// Checks that the sender of a message may belong to this member's ensemble.
+    /// Checks that the sender of a message can belong to this member's ensemble.
     ///
     /// # Errors
-    /// The reason for the log, if it does not.
+    /// The reason to log if the sender belongs to another ensemble.
     pub(crate) fn check_identity(&self, theirs: Option<Identity>) -> Result<(), String> {
         let ours = self.identity.filter(|ours| ours.is_confirmed()).map_or(0, Identity::number);
         let theirs = theirs.map_or(0, Identity::number);
@@ -71,8 +71,8 @@ impl Core {
         ))
     }
 
-    /// As a new leader, chooses the identity to offer: a confirmed one, else its own, else that of
-    /// a learner, else a new one.
+    /// Chooses the identity that a new leader offers. In order of preference: a confirmed identity,
+    /// the leader's own, a learner's, or a new one.
     pub(crate) fn choose_identity(
         &mut self,
         of_learners: impl Iterator<Item = Identity>,
@@ -84,14 +84,14 @@ impl Core {
         self.take_identity(best.unwrap_or(self.unused_identity), out);
     }
 
-    /// All voters have stored this leader's identity.
+    /// Confirms this leader's identity, once all voters have stored it.
     pub(crate) fn confirm_identity(&mut self, out: &mut Vec<Output>) {
         if let Some(identity) = self.identity {
             self.take_identity(Identity(identity.0.saturating_abs()), out);
         }
     }
 
-    /// Stores an identity in place of a tentative one.
+    /// Stores an identity, unless this member already has a confirmed one.
     pub(crate) fn take_identity(&mut self, new: Identity, out: &mut Vec<Output>) {
         let is_open = self.identity.is_some_and(|ours| !ours.is_confirmed() && ours != new);
         if !is_open || new.number() == 0 {

@@ -1,11 +1,11 @@
-//! A member that leads: discovery, synchronization, broadcast.
+//! The leader role: discovery, synchronization and broadcast.
 //!
 //! Invariants:
-//! - The epoch is sent to others only when this member's own promise of it is durable.
-//! - The service becomes primary only when a quorum has the initial history and the epoch on its
-//!   disks.
-//! - A proposal is decided when a quorum has it and all before it on its disks. The leader counts
-//!   for that quorum like every other member, with what is durable on its own disk.
+//! - The leader sends the epoch to other members only after its own promise is durable.
+//! - The service becomes primary only after a quorum has the initial history and the epoch on disk.
+//! - A proposal is committed when a quorum has it, and all earlier ones, on disk. Like any other
+//!   member, the leader counts toward that quorum only with the entries that are durable on its own
+//!   disk.
 //!
 //! Source: ZooKeeper's `Leader` and `LearnerHandler`.
 
@@ -30,19 +30,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use trace::Ensemble as Event;
 use wire::quorum::{Packet, PacketKind, packet_len};
 
-/// What a leader knows. A new leadership begins with none of it.
+/// The state of a leader. It starts fresh each time the member is elected.
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct Leading {
     phase: Phase,
     /// The epoch, once it is proposed.
     epoch: i64,
-    /// The epoch and the end of this member's history when it was elected. A learner with a better
-    /// one is refused: its entries may be decided, and this leader lacks them.
+    /// The epoch and last zxid of this member's history when it was elected. A learner with a
+    /// better history is rejected, because it may have committed entries that this leader lacks.
     initial: (i64, Zxid),
     /// All connections of learners.
     pub(crate) learners: Learners,
-    /// The voters that have connected, this member included, with the largest epoch that each had
-    /// promised. With a quorum of them discovery proposes a later epoch.
+    /// The connected voters, including this member, each with the largest epoch that it had
+    /// promised. Once they form a quorum, discovery proposes a later epoch.
     connected: BTreeMap<NodeId, i64>,
     /// The voters that have promised this leader's epoch.
     promised: BTreeSet<NodeId>,
@@ -51,14 +51,15 @@ pub(crate) struct Leading {
     /// Voters that joined as observers, because they did not know the latest configuration yet.
     /// They will connect again as followers, and count as alive until then.
     returning: BTreeSet<NodeId>,
-    /// The member that must lead by the configuration that took effect with this epoch, if it is
-    /// another one.
+    /// The leader designated by the configuration that took effect with this epoch, if it is
+    /// another member.
     successor: Option<NodeId>,
-    /// When the present phase must be over. In broadcast: how long `returning` is waited for.
+    /// The deadline of the current phase. During broadcast, the deadline for the voters in
+    /// `returning`.
     until: Time,
-    /// When learners are pinged next, twice in a tick.
+    /// When to ping the learners next. Pings are sent twice per tick.
     tick_at: Time,
-    /// How often that was done.
+    /// The number of ping intervals that have elapsed.
     ticks: u64,
     /// The next attempt to open the port for learners, if the last one failed.
     listen_at: Option<Time>,
@@ -68,25 +69,27 @@ pub(crate) struct Leading {
     /// A voter that has promised a later epoch than this one, and that epoch. It can never join
     /// this leader, so an established leader steps down for it.
     outdated: Option<(NodeId, i64)>,
-    /// Whether synchronization takes longer than a tick. Then even a learner is sent the whole
-    /// state whose log this would void: it is needed for a quorum.
+    /// Whether synchronization has taken longer than a tick. From then on, a learner is sent a
+    /// snapshot even if that discards its log, because it is needed for a quorum.
     is_late: bool,
 }
 
 /// The phases of a leader. Each ends when a quorum has done its part.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 enum Phase {
-    /// It waits until a quorum has connected.
+    /// Waiting for a quorum to connect.
     Discovery,
-    /// It waits until a quorum has promised the epoch. Its own promise is this journal record.
+    /// Waiting for a quorum to promise the epoch. Holds the journal record of the leader's own
+    /// promise.
     Promising(Lsn),
-    /// It waits until a quorum has its history and the epoch. Its own epoch is this journal record.
+    /// Waiting for a quorum to store the history and the epoch. Holds the journal record of the
+    /// leader's own current epoch.
     Synchronization(Lsn),
-    /// It is established: its service is primary.
+    /// The leader is established, and its service is primary.
     Broadcast,
 }
 
-/// Why a member stops leading, in words for the trace.
+/// The reason why a member stops leading, as text for the trace.
 pub(crate) type Lost = String;
 
 impl Leading {
@@ -129,7 +132,7 @@ impl Leading {
         }
     }
 
-    /// The port could not be opened: it is tried again, as long as the phase lasts.
+    /// Handles a failure to open the port by retrying until the phase times out.
     pub(crate) fn listen_failed(&mut self, reason: String, now: Time, out: &mut Vec<Output>) {
         tell(Event::ListenFailed { port: "quorum", reason }, out);
         self.listen_at = Some(now + liveness::LISTEN_RETRY);
@@ -140,7 +143,7 @@ impl Leading {
         self.phase == Phase::Broadcast
     }
 
-    /// Whether the leader is in the phase of synchronization.
+    /// Whether the leader is in the synchronization phase.
     pub(crate) fn is_synchronizing(&self) -> bool {
         matches!(self.phase, Phase::Synchronization(_))
     }
@@ -160,12 +163,12 @@ impl Leading {
         (active(false), active(true))
     }
 
-    /// How many learners have said who they are.
+    /// The number of learners that have identified themselves.
     pub(crate) fn named(&self) -> usize {
         self.learners.values().filter(|learner| learner.stage > Stage::Nameless).count()
     }
 
-    /// How many syncs wait until what was proposed before them is decided.
+    /// The number of syncs that are waiting for earlier proposals to commit.
     pub(crate) fn pending_syncs(&self) -> usize {
         self.reads.pending_syncs()
     }
@@ -190,7 +193,7 @@ impl Leading {
         self.learners.insert(link, Learner::new(now));
     }
 
-    /// A learner's connection is gone.
+    /// Handles the loss of a learner's connection.
     pub(crate) fn link_down(
         &mut self,
         core: &mut Core,
@@ -233,12 +236,12 @@ impl Leading {
         }
         tell(Event::LearnerLost { learner: learner.node, reason }, out);
         if self.is_established() {
-            self.synchronize_all(core, out); // another one may have waited for its turn
+            self.synchronize_all(core, out); // a throttled learner may now proceed
         }
         self.has_quorum(core)
     }
 
-    /// Bytes came from a learner.
+    /// Handles bytes received from a learner.
     pub(crate) fn received(
         &mut self,
         core: &mut Core,
@@ -267,7 +270,7 @@ impl Leading {
             let who = who.0;
             return Err(format!("server {who} has promised the later epoch {promised:#x}"));
         }
-        // Decided once for all these packets, so that their commits share a frame.
+        // Commit once for all these packets, so that the COMMITs share a frame.
         self.decide(core, out)
     }
 
@@ -311,7 +314,7 @@ impl Leading {
             Some(PacketKind::Ack) => {
                 let at = Zxid(packet.zxid);
                 if at.counter() == 0 || at > core.history.last() {
-                    return Ok(()); // it answers UPTODATE, or names nothing that was proposed
+                    return Ok(()); // the ACK of UPTODATE, or of an unknown zxid
                 }
                 if learner.observes {
                     return Err(format!("an observer acknowledged {at}"));
@@ -336,7 +339,7 @@ impl Leading {
         Ok(())
     }
 
-    /// Sends a message of this leader's service to that of a learner.
+    /// Sends a message from this leader's service to a learner's service.
     pub(crate) fn answer(&self, to: LinkId, letter: Bytes, out: &mut Vec<Output>) {
         if self.learners.get(&to).is_some_and(Learner::is_forwarded) {
             out.push(Output::Send { link: to, frame: letter, after: Lsn::ZERO });
@@ -353,5 +356,5 @@ impl Leading {
     }
 }
 
-/// The most connections on the quorum port.
+/// The maximum number of connections on the quorum port.
 const LEARNERS_MAX: usize = 1024;

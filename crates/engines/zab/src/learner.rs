@@ -1,13 +1,14 @@
-//! A member that follows a leader: first it takes over the leader's history, then each new entry.
+//! The learner role (follower or observer): adopts the leader's history, then receives each new
+//! entry.
 //!
 //! Invariants:
 //! - A promise is durable before it is sent.
-//! - NEWLEADER is acknowledged only when the whole initial history and then its epoch are durable,
-//!   and before any proposal is.
-//! - Before the leader is established, nothing is delivered that was not decided already.
+//! - NEWLEADER is acknowledged only after the whole initial history, and then the epoch, are
+//!   durable. It is acknowledged before any proposal.
+//! - Until the leader is established, only entries that were already committed are delivered.
 //!
-//! Source: ZooKeeper's `Learner` and `Follower`. Deviation: a leader without a quorum sends
-//! commits, too; what they name is delivered only at UPTODATE, when there is a quorum.
+//! Source: ZooKeeper's `Learner` and `Follower`. Deviation: a leader also sends COMMITs before it
+//! has a quorum. This learner delivers those entries only at UPTODATE, when the quorum exists.
 
 mod active;
 mod join;
@@ -33,68 +34,69 @@ use wire::quorum::{
     put_packet_with_data,
 };
 
-/// What a learner knows. A new leader or a new connection begins with none of it.
+/// The state of a learner. It starts fresh with each new leader or connection.
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct Learning {
     pub(crate) leader: NodeId,
-    /// The member that it is connected to: the leader, or for an observer perhaps a follower.
+    /// The member that this learner is connected to: the leader or, for an observer, possibly a
+    /// follower.
     pub(crate) master: NodeId,
-    /// The followers that it tries next if that one cannot be reached.
+    /// The followers to try next if `master` is unreachable.
     masters: VecDeque<NodeId>,
     link: LinkId,
     stage: Stage,
-    /// Bytes that came and are not read yet.
+    /// Received bytes that have not been parsed yet.
     inbound: Inbound,
-    /// When this member began to follow. It gives up connecting [`DIAL_MAX`] later.
+    /// When this member began to follow. It stops trying to connect after [`DIAL_MAX`].
     began: Time,
-    /// When the leader was last heard, or a stage began.
+    /// When data last arrived from the leader, or the current stage began.
     heard: Time,
-    /// How long to wait before the next trial to connect.
+    /// The backoff before the next connection attempt.
     retry: Duration,
     /// The epoch of the leader, once it is known.
     epoch: i64,
-    /// The identity that came with LEADERINFO. It is stored at NEWLEADER, which only one leader of
-    /// an epoch can send.
+    /// The identity received with LEADERINFO. It is stored at NEWLEADER, which only one leader per
+    /// epoch can send.
     identity: Option<Identity>,
-    /// How the leader makes the histories equal, once it has said so.
+    /// The synchronization method, once the leader has chosen it.
     method: SyncMethod,
-    /// Proposals that came during synchronization and are not in the log yet.
+    /// Proposals received during synchronization that are not in the log yet.
     queue: Queue,
-    /// The configuration that came with NEWLEADER. It takes effect at UPTODATE, if it is decided.
+    /// The configuration received with NEWLEADER. It takes effect at UPTODATE, if it is committed.
     configuration: Option<wire::quorum::Membership>,
-    /// The end of the history that the `Ack` of NEWLEADER covers. Each entry behind it needs an
-    /// `Ack` of its own.
+    /// The end of the history that the `Ack` of NEWLEADER covers. Each later entry needs its own
+    /// `Ack`.
     acknowledged: Zxid,
-    /// The zxids of pings that this member's service has not answered yet, oldest first.
+    /// The zxids of the pings that this member's service has not responded to yet, oldest first.
     pings: VecDeque<i64>,
-    /// Why the connection is gone, if that happened while the state was being replaced: the role
-    /// ends only after that.
+    /// Why the connection was lost, if that happened while the state was being replaced. The role
+    /// ends only after the replacement.
     lost: Option<Lost>,
     /// The observers that this follower serves, if it has a port for them.
     pub(crate) observers: Option<Box<ObserverMaster>>,
 }
 
-/// The steps of a learner, in order. After `Promised` a difference leads straight to `Syncing`, a
-/// whole state through `Fetching` and `Storing`, and a cut through `Resetting` if the cut entries
-/// were applied.
+/// The stages of a learner, in order. After `Promised`, a DIFF leads directly to `Syncing`. A SNAP
+/// passes through `Fetching` and `Storing`, and a TRUNC passes through `Resetting` if the truncated
+/// entries had been applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 enum Stage {
-    /// It connects to the leader.
+    /// The learner is connecting to the leader.
     Dialling,
-    /// The leader could not be reached, and is tried again at this time.
+    /// The leader was unreachable. The learner retries at this time.
     Pausing(Time),
     /// It has sent FOLLOWERINFO or OBSERVERINFO, and waits for LEADERINFO.
     Registered,
     /// It has promised the epoch, and waits for DIFF, TRUNC or SNAP.
     Promised,
-    /// It receives the entries that it lacks, up to NEWLEADER.
+    /// It is receiving the missing entries, up to NEWLEADER.
     Syncing,
-    /// It receives the leader's state.
+    /// It is receiving the leader's snapshot.
     Fetching,
-    /// The whole state has come and is being written to the disk. Nothing else may happen
-    /// meanwhile.
+    /// The snapshot has arrived and is being written to disk. Nothing else may happen in the
+    /// meantime.
     Storing,
-    /// The service's state goes back to where the log was cut.
+    /// The service's state is being rolled back to the truncation point.
     Resetting,
     /// It has written the history and its epoch to the log, and waits for UPTODATE.
     Installed,
@@ -102,11 +104,11 @@ enum Stage {
     Active,
 }
 
-/// Why a member stops following, in words for the trace.
+/// The reason why a member stops following, as text for the trace.
 pub(crate) type Lost = String;
 
 impl Learning {
-    /// Connects to the leader; after failures only after a pause.
+    /// Connects to the leader, after a backoff if earlier attempts failed.
     pub(crate) fn begin(
         core: &mut Core,
         leader: NodeId,
@@ -136,7 +138,7 @@ impl Learning {
         if core.setbacks == 0 {
             learning.call(core, out)?;
         } else {
-            // A learner that a leader refuses again and again must not connect without a pause.
+            // A learner that the leader keeps rejecting must not reconnect in a tight loop.
             let doubled = RETRY_FIRST * 2_u32.saturating_pow(core.setbacks.min(16));
             learning.stage = Stage::Pausing(now + doubled.min(core.limits.connect_retry));
         }
@@ -154,7 +156,7 @@ impl Learning {
         self.stage == Stage::Active
     }
 
-    /// How the leader makes the histories equal; `None` before it has said so.
+    /// The synchronization method; `None` until the leader has chosen it.
     pub(crate) fn method(&self) -> Option<SyncMethod> {
         match self.stage {
             Stage::Dialling | Stage::Pausing(_) | Stage::Registered | Stage::Promised => None,
@@ -187,7 +189,7 @@ impl Learning {
     pub(crate) fn observer_came(&mut self, link: LinkId, now: Time, out: &mut Vec<Output>) {
         match &mut self.observers {
             Some(observers) => observers.link_up(link, now, out),
-            None => out.push(Output::Close { link }), // it was meant for a role that is over
+            None => out.push(Output::Close { link }), // the role it was meant for has ended
         }
     }
 
@@ -217,7 +219,7 @@ impl Learning {
         }
     }
 
-    /// Time has passed.
+    /// Handles an expired deadline.
     pub(crate) fn expired(
         &mut self,
         core: &mut Core,
@@ -234,7 +236,7 @@ impl Learning {
             return self.call(core, out);
         }
         if self.is_between_states() {
-            self.heard = now; // this member's own disk is slow, not the leader
+            self.heard = now; // the local disk is slow, not the leader
             return Ok(());
         }
         let ms = now.since(self.heard).as_millis();
@@ -258,7 +260,7 @@ impl Learning {
         Ok(())
     }
 
-    /// The connection is gone, or could not be made.
+    /// Handles a lost or failed connection.
     pub(crate) fn link_down(
         &mut self,
         core: &mut Core,
@@ -282,7 +284,7 @@ impl Learning {
         Ok(())
     }
 
-    /// The connection is there: sends FOLLOWERINFO or OBSERVERINFO.
+    /// Sends FOLLOWERINFO or OBSERVERINFO on the newly established connection.
     pub(crate) fn link_up(&mut self, core: &Core, now: Time, out: &mut Vec<Output>) {
         self.stage = Stage::Registered;
         self.heard = now;
@@ -296,7 +298,7 @@ impl Learning {
             info.encode(data);
             core.put_identity(data);
         });
-        // The promised epoch that it names must be durable.
+        // The promised epoch in this packet must be durable first.
         self.send(frame, core.history.lsn(), out);
     }
 
@@ -304,7 +306,7 @@ impl Learning {
         out.push(Output::Send { link: self.link, frame: Bytes::from(frame), after });
     }
 
-    /// Bytes came from the leader.
+    /// Handles bytes received from the leader.
     pub(crate) fn received(
         &mut self,
         core: &mut Core,
@@ -317,7 +319,7 @@ impl Learning {
         self.read_on(core, out)
     }
 
-    /// Handles the packets that have come. While the state is being replaced they wait.
+    /// Handles the buffered packets. They stay buffered while the state is being replaced.
     fn read_on(&mut self, core: &mut Core, out: &mut Vec<Output>) -> Result<(), Lost> {
         let limit = core.limits.packet_size_max;
         while !matches!(self.stage, Stage::Fetching | Stage::Storing | Stage::Resetting) {
@@ -336,7 +338,7 @@ impl Learning {
         out: &mut Vec<Output>,
     ) -> Result<(), Lost> {
         let packet = Packet::decode(frame).map_err(|error| format!("its packet: {error}"))?;
-        let Some(kind) = packet.kind() else { return Ok(()) }; // of a later release
+        let Some(kind) = packet.kind() else { return Ok(()) }; // from a later release
         match self.stage {
             Stage::Registered => self.leader_info(core, kind, &packet, out),
             Stage::Promised => self.sync_choice(core, kind, &packet, out),
@@ -350,7 +352,7 @@ impl Learning {
         }
     }
 
-    /// Answers the oldest ping with what this member's service has heard.
+    /// Responds to the oldest ping with the active sessions that this member's service reported.
     pub(crate) fn heartbeat(&mut self, letter: &[u8], out: &mut Vec<Output>) {
         let Some(zxid) = self.pings.pop_front() else { return };
         let mut letter = letter.to_vec();
@@ -362,7 +364,7 @@ impl Learning {
         self.send(frame, Lsn::ZERO, out);
     }
 
-    /// Sends a message of this member's service to the leader's.
+    /// Sends a message from this member's service to the leader's service.
     pub(crate) fn forward(&mut self, letter: Bytes, out: &mut Vec<Output>) {
         if self.is_active() {
             if let Some(observers) = &mut self.observers {
@@ -391,8 +393,8 @@ fn activation(data: Option<&[u8]>) -> Result<Activation<'_>, Lost> {
     Activation::decode(&mut Reader::new(data)).map_err(|error| format!("its packet: {error}"))
 }
 
-/// The pause before the second trial to connect. It is short, for a new leader opens its port at
-/// once.
+/// The backoff before the second connection attempt. It is short, because a new leader opens its
+/// port immediately.
 const RETRY_FIRST: Duration = Duration::from_millis(2);
-/// How long a leader may be out of reach before this member looks for another one.
+/// How long a leader may be unreachable before this member starts a new election.
 const DIAL_MAX: Duration = Duration::from_secs(1);

@@ -1,6 +1,6 @@
-//! ZooKeeper's atomic broadcast (ZAB), in ZooKeeper's own protocol between servers.
+//! ZooKeeper's atomic broadcast (ZAB), using ZooKeeper's own server-to-server protocol.
 //!
-//! A member goes through four phases, and begins anew whenever it has no leader:
+//! A member goes through four phases, and starts over whenever it has no leader:
 //!
 //! ```text
 //! phase            what happens                                              in
@@ -10,17 +10,18 @@
 //! broadcast        the leader orders proposals: PROPOSAL, ACK, COMMIT        `leader`, `learner`
 //! ```
 //! A zxid is a position in the order: the epoch in its upper 32 bits, a counter in the lower ones.
-//! So all that a new leader proposes is behind all that earlier leaders proposed.
+//! A new leader's proposals are therefore ordered after those of all earlier leaders.
 //!
-//! # What is guaranteed
-//! - All services get the same entries in the same order.
-//! - What was delivered anywhere is not lost as long as the disks of a quorum are not.
+//! # Invariants
+//! - All services receive the same entries in the same order, and no entry is delivered twice.
+//! - An entry is delivered only after a quorum has it.
+//! - An entry that any member has delivered is not lost, as long as the disks of a quorum survive.
+//! - A promise or acknowledgement is sent only after the state that it confirms is durable.
 //! - A new leader delivers its whole history before it proposes anything.
 //!
-//! What the packets mean stands at [`wire::quorum::PacketKind`]. Source: Junqueira, Reed, Serafini,
-//! "Zab: high-performance broadcast for primary-backup systems", DSN 2011, and what Apache
-//! ZooKeeper 3.9 does on the wire. "Deviation" marks where this crate does something else than
-//! ZooKeeper.
+//! [`wire::quorum::PacketKind`] documents the packets. Source: Junqueira, Reed, Serafini, "Zab:
+//! high-performance broadcast for primary-backup systems", DSN 2011, and the wire behaviour of
+//! Apache ZooKeeper 3.9. "Deviation" marks where this crate differs from ZooKeeper.
 
 mod config;
 mod core;
@@ -47,10 +48,10 @@ pub use status::{Marks, Reconfigurable};
 
 use broadcast::Channel;
 
-/// The election port, on which all members tell each other their votes. Of two members the one with
-/// the larger id connects.
+/// The election port, on which members exchange votes. In each pair of members, the one with the
+/// larger id connects.
 pub const ELECTION: Channel = Channel(0);
 /// The quorum port, which only a leader opens: followers and observers connect to it.
 pub const QUORUM: Channel = Channel(1);
-/// The port on which a follower serves observers, so that the leader need not.
+/// The port on which a follower serves observers, to take load off the leader.
 pub const OBSERVERS: Channel = Channel(2);

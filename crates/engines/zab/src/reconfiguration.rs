@@ -1,10 +1,10 @@
-//! Changes of the configuration: an entry of the log names the next one.
+//! Dynamic reconfiguration: a log entry carries the next configuration.
 //!
-//! From the proposal of that entry on, every decision needs a quorum of both configurations. When
-//! the entry is decided the next configuration takes effect. If the leader is no voter there, or is
-//! reached at other addresses, the commit names the member that leads from then on without an
-//! election. Source: Shraer, Reed, Malkhi, Junqueira, "Dynamic reconfiguration of primary/backup
-//! clusters", USENIX ATC 2012, as ZooKeeper does it.
+//! Once that entry is proposed, every decision needs a quorum of both configurations. The next
+//! configuration takes effect when the entry is committed. If the leader is not a voter in it, or
+//! has different addresses, the commit designates a member that takes over without an election.
+//! Source: Shraer, Reed, Malkhi, Junqueira, "Dynamic reconfiguration of primary/backup clusters",
+//! USENIX ATC 2012, as implemented by ZooKeeper.
 
 use crate::core::{Core, tell};
 use crate::ensemble::{node, sid};
@@ -14,7 +14,7 @@ use trace::Ensemble as Event;
 use wire::quorum::{CONFIGURATION, Membership, NEXT_CONFIGURATION, Server};
 
 impl Core {
-    /// The configuration that an entry brings, if it changes it.
+    /// The configuration in an entry, if the entry is a reconfiguration.
     fn configuration_of(&self, item: &[u8]) -> Option<Membership> {
         if self.reconfig { Membership::of_entry(item, self.multi_address) } else { None }
     }
@@ -44,8 +44,8 @@ impl Core {
         self.history.append(at, item, context, out);
     }
 
-    /// Notes a configuration that may become the committed one, here and on the disk. To be called
-    /// before the entry that brings it is written, so that no restart forgets it.
+    /// Records, in memory and on disk, a configuration that may be committed next. Call it before
+    /// writing the entry that carries the configuration, so that it survives a restart.
     pub(crate) fn see(&mut self, next: Membership, out: &mut Vec<Output>) {
         let text = next.to_string();
         self.ensemble.see(next);
@@ -53,11 +53,11 @@ impl Core {
         self.history.persist(Record::Text { name: NEXT_CONFIGURATION, text }, out);
     }
 
-    /// Forgets the next configuration if this leader's history does not hold its entry.
+    /// Discards the next configuration if its entry is not in this leader's history.
     ///
-    /// A quorum of both configurations has just promised this leader's epoch, and none of these
-    /// members has a longer history. So the entry was never decided, and never will be. Deviation:
-    /// ZooKeeper lets the configuration take effect without it.
+    /// A quorum of both configurations has just promised this leader's epoch, and none of those
+    /// members has a longer history. The entry was therefore never committed, and never will be.
+    /// Deviation: ZooKeeper activates the configuration even without its entry.
     pub(crate) fn forget_void(&mut self, out: &mut Vec<Output>) {
         let last = self.history.last();
         if self.ensemble.next().is_some_and(|next| next.version() > last.0) {
@@ -65,10 +65,11 @@ impl Core {
         }
     }
 
-    /// Makes the next configuration agree with a history that was loaded or replaced as a whole.
+    /// Reconciles the next configuration with a history that was loaded or replaced as a whole.
     ///
-    /// A snapshot and the next configuration are separate files, so a crash can come between them.
-    /// Later, [`Core::forget_void`] could not tell whether the snapshot holds the entry.
+    /// A snapshot and the next configuration are separate files, so a crash can occur between the
+    /// two writes. Later, [`Core::forget_void`] could not determine whether the snapshot includes
+    /// the entry.
     pub(crate) fn align_next(&mut self, out: &mut Vec<Output>) {
         let Shown::Known(shown) = &self.shown else { return };
         if !self.reconfig {
@@ -90,8 +91,8 @@ impl Core {
         }
     }
 
-    /// The latest configuration of a history that is decided up to `upto`, among `named` and those
-    /// that this member has not put into effect one by one.
+    /// The latest configuration in a history that is committed up to `upto`. The candidates are
+    /// `named` and the configurations that this member has not activated individually.
     pub(crate) fn latest_decided(
         &self,
         named: Option<Membership>,
@@ -106,8 +107,8 @@ impl Core {
         all.filter(|one| one.version() <= upto.0).max_by_key(Membership::version)
     }
 
-    /// Makes this the committed configuration, here and on the disk, if it is later than the
-    /// present one; returns whether it is.
+    /// Makes this the committed configuration, in memory and on disk, if it is later than the
+    /// current one. Returns whether it did.
     pub(crate) fn activate(&mut self, membership: Membership, out: &mut Vec<Output>) -> bool {
         let version = membership.version();
         let text = Some(membership.to_string());
@@ -122,8 +123,8 @@ impl Core {
         true
     }
 
-    /// Decides the next undecided entry, which is at this zxid, and puts the configuration into
-    /// effect that it may bring.
+    /// Commits the next uncommitted entry, which has this zxid, and activates its configuration if
+    /// it has one.
     pub(crate) fn commit_next(&mut self, at: Zxid, out: &mut Vec<Output>) {
         let entry = self.history.undecided().next().filter(|entry| entry.at == at);
         let next = entry.and_then(|entry| self.configuration_of(&entry.item));
@@ -133,15 +134,15 @@ impl Core {
         }
     }
 
-    /// The member that leads when the configuration of this entry takes effect: this leader, if it
-    /// is still a voter at the same addresses; else the first of `candidates` that is a voter. They
-    /// are in the order of their histories, the longest first.
+    /// The member that leads once this entry's configuration takes effect. This leader stays if it
+    /// is still a voter at the same addresses. Otherwise it is the first voter in `candidates`,
+    /// which are sorted by history, longest first.
     pub(crate) fn designated(&self, item: &[u8], candidates: &[NodeId]) -> NodeId {
         let next = self.configuration_of(item);
         next.map_or(self.me, |next| self.designated_by(&next, candidates))
     }
 
-    /// As [`Core::designated`], by the configuration itself.
+    /// Like [`Core::designated`], given the configuration itself.
     pub(crate) fn designated_by(&self, next: &Membership, candidates: &[NodeId]) -> NodeId {
         let mine = |of: &Membership| of.server(sid(self.me)).cloned();
         let stays = |(now, then): (Server, Server)| now.has_same_quorum_addresses(&then);
@@ -153,8 +154,8 @@ impl Core {
         candidates.iter().find(votes).copied().unwrap_or(self.me)
     }
 
-    /// What the present role of this member rests on. If a new configuration changes it, the role
-    /// ends.
+    /// The parts of the configuration that this member's current role depends on. If a new
+    /// configuration changes them, the role ends.
     pub(crate) fn place(&self, leader: NodeId) -> Place {
         let server = |of| self.ensemble.committed.server(sid(of));
         Place {
@@ -164,7 +165,7 @@ impl Core {
         }
     }
 
-    /// Notes the member that leads by the new configuration.
+    /// Records the leader that the new configuration designates.
     pub(crate) fn designate(&mut self, leader: i64) {
         self.designated = Some(node(leader));
     }
@@ -173,15 +174,15 @@ impl Core {
 /// The latest configuration that the service's state holds.
 #[derive(Clone, Debug, Default, Hash)]
 pub(crate) enum Shown {
-    /// The host does not say.
+    /// The host does not report it.
     #[default]
     Unknown,
     /// `None` if no entry has ever changed the configuration.
     Known(Option<Membership>),
 }
 
-/// This member's role and its leader's addresses in a configuration. If a new one changes them, the
-/// member cannot go on as it is.
+/// This member's role and its leader's addresses in a configuration. If a new configuration changes
+/// them, the member must rejoin.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Place {
     is_voter: bool,

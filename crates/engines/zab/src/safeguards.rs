@@ -1,4 +1,4 @@
-//! Safeguards that need more facts from the host than [`Durable`](crate::Durable) holds.
+//! Safeguards that need more information from the host than [`Durable`](crate::Durable) holds.
 
 use crate::identity::Identity;
 use crate::reconfiguration::Shown;
@@ -15,7 +15,7 @@ pub struct Safeguards {
 }
 
 impl Safeguards {
-    /// Gives the latest configuration that an entry has brought into the service's state, if there
+    /// Provides the latest configuration that an entry has written to the service's state, if there
     /// is one. The host must then also call [`Zab::state_replaced`](crate::Zab::state_replaced).
     ///
     /// Hosts that enable [`Config::reconfig`](crate::Config::reconfig) need this. A snapshot hides
@@ -27,9 +27,9 @@ impl Safeguards {
         self
     }
 
-    /// Makes the member refuse members of other ensembles. `stored` is the value of the register
-    /// [`ENSEMBLE_ID`](crate::ENSEMBLE_ID), or 0. `random` must be different at every start of every
-    /// member; the ensemble's identity may be made of it.
+    /// Makes the member reject members of other ensembles. `stored` is the value of the register
+    /// [`ENSEMBLE_ID`](crate::ENSEMBLE_ID), or 0. `random` must differ for every start of every
+    /// member, because the ensemble's identity may be derived from it.
     #[must_use]
     pub fn with_identity(mut self, stored: i64, random: u64) -> Safeguards {
         self.identity = Some((Identity(stored), Identity::tentative(random)));
@@ -38,7 +38,7 @@ impl Safeguards {
 
     /// Makes a member without data abstain from elections in an ensemble that has a history, unless
     /// all voters take part. Its disk may have been replaced, which [`Durable::is_lost`] reports
-    /// only if the host can tell.
+    /// only if the host can detect it.
     ///
     /// [`Durable::is_lost`]: crate::Durable::is_lost
     #[must_use]

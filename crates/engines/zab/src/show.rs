@@ -9,7 +9,7 @@ use broadcast::LinkId;
 use wire::quorum::{PeerState, Status};
 
 impl Zab {
-    /// This member's state. It copies the configuration, so do not ask for it with every entry.
+    /// This member's status. The call copies the configuration, so avoid making it for every entry.
     #[must_use]
     pub fn status(&self) -> Status {
         let core = &self.core;
@@ -66,7 +66,7 @@ impl Zab {
         }
     }
 
-    /// This member's epochs, the end of its log, and the round of its election.
+    /// This member's epochs, last logged zxid and election round.
     #[must_use]
     pub fn marks(&self) -> Marks {
         let core = &self.core;
@@ -78,7 +78,7 @@ impl Zab {
         }
     }
 
-    /// The epoch and the end of this member's history, for tests that play its peers.
+    /// The current epoch and last zxid, for tests that script this member's peers.
     #[cfg(test)]
     pub(crate) fn standing(&self) -> (i64, base::Zxid) {
         self.core.standing()
@@ -90,14 +90,14 @@ impl Zab {
         matches!(self.role, Role::Looking(_))
     }
 
-    /// The end of what this member knows to be decided.
+    /// The zxid up to which this member knows the history to be committed.
     #[must_use]
     pub fn committed(&self) -> Zxid {
         self.core.history.committed()
     }
 
-    /// The learner at the other end of a connection, and up to where it has acknowledged proposals;
-    /// `None` if it has not said who it is, or this member has no learners.
+    /// The learner on a connection, and the zxid up to which it has acknowledged proposals. `None`
+    /// if the learner has not identified itself, or if this member has no learners.
     #[must_use]
     pub fn learner(&self, link: LinkId) -> Option<(NodeId, Zxid)> {
         let learners = match &self.role {
@@ -115,8 +115,8 @@ impl Zab {
         &self.core.ensemble.committed
     }
 
-    /// What to check a change of the configuration against; `None` unless this member leads and
-    /// serves.
+    /// The state against which to validate a reconfiguration. `None` unless this member is an
+    /// established leader.
     #[must_use]
     pub fn reconfigurable(&self) -> Option<Reconfigurable> {
         let Role::Leading(leading) = &self.role else { return None };

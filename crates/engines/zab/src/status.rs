@@ -1,31 +1,30 @@
-//! What a host asks of a member beside its status ([`wire::quorum::Status`]).
+//! The state that a host can query in addition to a member's status ([`wire::quorum::Status`]).
 
 use base::{NodeId, Zxid};
 use wire::quorum::Membership;
 
-/// The epochs and the end of the log, which a member keeps on its disk, and the round of its
-/// election.
+/// A member's persistent epochs and last zxid, and its election round.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Marks {
-    /// The largest epoch that it has promised to take part in.
+    /// The largest epoch that the member has promised to take part in.
     pub accepted_epoch: i64,
-    /// The last epoch whose initial history it has taken over.
+    /// The last epoch whose initial history the member has adopted.
     pub current_epoch: i64,
-    /// The end of its log.
+    /// The last zxid in the log.
     pub last: Zxid,
-    /// How many elections its process has seen: votes count only within one round.
+    /// The number of election rounds that the process has seen. Votes count only within one round.
     pub round: i64,
 }
 
-/// The facts by which the leader's service accepts or refuses a change of the configuration.
+/// The state that the leader's service uses to accept or reject a reconfiguration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reconfigurable {
     /// The version of the committed configuration.
     pub committed: i64,
-    /// The last configuration in the log. If it is later than the committed one, a change is under
-    /// way, and another must wait.
+    /// The last configuration in the log. If it is later than the committed one, a reconfiguration
+    /// is in progress, and the next one must wait.
     pub last_seen: Membership,
-    /// The voters that have the leader's history, itself among them. They must be a quorum of the
-    /// new configuration, or it could decide nothing.
+    /// The voters that have the leader's history, including the leader. They must be a quorum of
+    /// the new configuration, or it could not commit anything.
     pub synced: Vec<NodeId>,
 }

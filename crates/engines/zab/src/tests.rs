@@ -1,7 +1,6 @@
-//! Whole ensembles of engines in one room, by directed scenarios.
+//! Scripted scenarios that run whole ensembles of engines in one test harness.
 //!
-//! The number in a test's name is that of its scenario in the table of `docs/protocols/zab.md`;
-//! names like `zk_3911` are defects of ZooKeeper that must not come back.
+//! Names like `zk_3911` mark regression tests for the ZooKeeper bug with that number.
 
 mod bad_input;
 mod basics;

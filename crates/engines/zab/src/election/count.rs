@@ -1,11 +1,11 @@
-//! Which members agree with a vote, and whether the leader that they name can be followed.
+//! Vote counting: which members agree with a vote, and whether their leader can be followed.
 
 use super::vote::{Heard, State};
 use crate::core::Core;
 use base::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The last vote that was heard from each voter.
+/// The last vote received from each voter.
 pub(crate) type Votes = BTreeMap<NodeId, Heard>;
 
 /// The voters that agree with this vote.
@@ -13,8 +13,8 @@ pub(crate) fn supporters(votes: &Votes, heard: &Heard) -> BTreeSet<NodeId> {
     votes.iter().filter(|(_, vote)| vote.agrees(heard)).map(|(node, _)| *node).collect()
 }
 
-/// Whether the leader that settled members name says itself that it leads. Otherwise they may name
-/// one that has died, and have not noticed it yet.
+/// Whether the leader that other members report following confirms that it leads. Without this
+/// check, they might be reporting a leader whose failure they have not yet detected.
 pub(crate) fn leader_knows(core: &Core, votes: &Votes, leader: NodeId, round: i64) -> bool {
     if leader == core.me {
         return core.round == round;

@@ -1,10 +1,10 @@
 //! The vote of a member that starts without any data.
 //!
-//! Such a member cannot tell whether it is new, or has lost entries that it acknowledged. In the
-//! second case it could elect a lagging member, and so drop entries that only a third one still has.
-//! Once it learns that the ensemble has a history, it therefore abstains, unless all other voters
-//! take part in the election: then the best surviving history wins. It still follows a leader that
-//! the others have elected, and votes as usual when it has synchronized.
+//! Such a member cannot know whether it is new, or has lost entries that it acknowledged. In the
+//! second case it could elect a lagging member, and so drop entries that only a third one still
+//! has. Once it learns that the ensemble has a history, it therefore abstains, unless all other
+//! voters take part in the election: then the best surviving history wins. It still follows a
+//! leader that the others have elected, and votes as usual when it has synchronized.
 //!
 //! Deviation: ZooKeeper counts the vote.
 
@@ -13,16 +13,16 @@ use crate::core::Core;
 use base::{NodeId, Zxid};
 use std::collections::BTreeMap;
 
-/// What an empty member has seen in one election.
+/// The evidence that an empty member has gathered in one election.
 #[derive(Clone, Debug, Default, Hash)]
 pub(super) struct EmptyVoter {
     has_seen_history: bool,
-    /// The voters that look for a leader, each with the round of its vote; `None` if it has no vote.
+    /// The looking voters, each with the round of its vote, or `None` if it has no vote.
     present: BTreeMap<NodeId, Option<i64>>,
 }
 
 impl EmptyVoter {
-    /// Notes the vote of a voter. Returns whether it is the first sign of a history.
+    /// Records a voter's vote. Returns whether it is the first evidence of an existing history.
     pub(super) fn note(&mut self, core: &Core, from: NodeId, heard: &Heard) -> bool {
         if !core.guards_empty_vote || core.is_lost || core.standing() != (0, Zxid::ZERO) {
             return false;
@@ -30,7 +30,7 @@ impl EmptyVoter {
         if heard.is_looking() {
             self.present.insert(from, (heard.vote != Vote::NONE).then_some(heard.round));
         }
-        // An epoch without entries may be the one that this member was helping to found.
+        // An epoch without entries may be the one that this member was helping to establish.
         let Vote { epoch, zxid, .. } = heard.vote;
         let shows_history = epoch > 0 && (zxid.counter() > 0 || core.accepted_epoch == 0);
         shows_history && !std::mem::replace(&mut self.has_seen_history, true)

@@ -1,14 +1,14 @@
-//! Elections while the members' files list different voters.
+//! Elections while the members' configuration files list different voters.
 //!
-//! Without `reconfigEnabled`, operators scale an ensemble by editing the files and restarting the
-//! members one by one. Quorums of the old and the new list need not intersect: two of three and
-//! three of five could each elect a leader. But every notification carries its sender's list, so a
-//! member knows the lists of the voters that it is connected to, and respects them:
+//! Without `reconfigEnabled`, operators scale an ensemble by editing the files and doing a rolling
+//! restart. Quorums of the old and the new list need not intersect: two of three and three of five
+//! could each elect a leader. However, every notification carries its sender's list, so a member
+//! knows the lists of all connected voters and respects them:
 //!
-//! - It adopts only a vote for a member that is a voter in all lists.
-//! - It ends no election while the connected members that disagree are a quorum of another list, or
-//!   while a voter with another list has a different leader.
-//! - It follows a leader that a quorum of the leader's own list follows.
+//! - It adopts a vote only if the candidate is a voter in all lists.
+//! - It does not decide an election while the connected members that disagree form a quorum of
+//!   another list, or while a voter with another list has a different leader.
+//! - It follows a leader that is followed by a quorum of the leader's own list.
 //!
 //! Deviation: ZooKeeper ignores the other lists, and can have two leaders.
 
@@ -20,12 +20,12 @@ use broadcast::{Difference, Output};
 use std::collections::{BTreeMap, BTreeSet};
 use wire::quorum::Membership;
 
-/// The lists of connected voters that differ from this member's in who votes.
+/// The configurations of connected voters whose set of voters differs from this member's.
 #[derive(Clone, Debug, Default, Hash)]
 pub(crate) struct OtherFiles(BTreeMap<NodeId, Membership>);
 
 impl OtherFiles {
-    /// The connection to a member is gone. It may come back with another file.
+    /// Forgets the list of a disconnected member, which may reconnect with a different file.
     pub(crate) fn forget(&mut self, member: NodeId) {
         self.0.remove(&member);
     }
@@ -40,17 +40,17 @@ impl OtherFiles {
         self.0.iter().map(|(peer, theirs)| difference(ours, *peer, theirs))
     }
 
-    /// Whether all lists let this member vote, so that all voters can follow it.
+    /// Whether this member is a voter in all lists, so that all voters can follow it.
     pub(crate) fn all_list(&self, member: NodeId) -> bool {
         self.0.values().all(|file| file.is_voter(sid(member)))
     }
 
-    /// Whether this leader has another list, of which these members are a quorum.
+    /// Whether this leader has a different list, and these members are a quorum of that list.
     pub(crate) fn is_quorum_for(&self, leader: NodeId, members: &BTreeSet<NodeId>) -> bool {
         self.0.get(&leader).is_some_and(|file| file.is_quorum(members.iter().copied().map(sid)))
     }
 
-    /// Whether connected members outside of `supporters` could elect a leader by another list.
+    /// Whether connected members outside `supporters` could elect a leader under another list.
     pub(crate) fn has_rival(&self, supporters: &BTreeSet<NodeId>, mesh: &Mesh) -> bool {
         let is_rival = |id: &i64| mesh.is_linked(node(*id)) && !supporters.contains(&node(*id));
         self.0.values().any(|file| file.is_quorum(file.voters().filter(is_rival)))
@@ -58,7 +58,7 @@ impl OtherFiles {
 }
 
 impl Core {
-    /// Notes the list in a notification. Returns whether it is a new difference.
+    /// Records the list from a notification. Returns whether it is a new difference.
     pub(crate) fn note_file(&mut self, from: NodeId, text: &str, out: &mut Vec<Output>) -> bool {
         if self.reconfig || !self.ensemble.is_voter(from) {
             return false;

@@ -1,4 +1,5 @@
-//! A member that looks for a leader: sends its vote, counts those of others, and decides.
+//! The looking state: a member sends its vote, counts the votes of others, and decides the
+//! election.
 //!
 //! Source: ZooKeeper's `FastLeaderElection`.
 
@@ -17,28 +18,29 @@ use wire::quorum::ServerState;
 /// An election as one member sees it.
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct Looking {
-    /// The best vote that it has heard of: what it sends to others.
+    /// The best vote seen so far, which this member sends to the others.
     proposal: Vote,
-    /// The beginning of the search. Its length is reported when a leader is found.
+    /// When the election began. Its duration is reported once a leader is found.
     began: Time,
-    /// The last vote of each voter in this round, this member's own included. Votes of members that
-    /// have a leader are among them if they name this round.
+    /// The last vote of each voter in this round, including this member's own. Votes from members
+    /// that already have a leader are included if they are for this round.
     received: Votes,
-    /// The last votes of members that have a leader, of any round.
+    /// The last votes of members that already have a leader, from any round.
     settled: Votes,
-    /// Only if this member has no vote of its own: the last vote of each voter that looks, and when
-    /// it came.
+    /// The last vote of each looking voter, with its arrival time. Used only if this member has no
+    /// vote of its own.
     joinable: BTreeMap<NodeId, (Heard, Time)>,
-    /// When this member goes back to an earlier round, if the voters are still in that one.
+    /// When this member returns to an earlier round, if the voters are still in that round.
     back_at: Option<Time>,
-    /// How long to wait between two repetitions of the vote.
+    /// The current interval between retransmissions of the vote.
     interval: Duration,
-    /// The next repetition of the vote, for members that were not there to hear it.
+    /// When to retransmit the vote, for members that missed it.
     resend_at: Time,
-    /// When the election is decided, if no better vote comes before; `None` while no quorum agrees.
+    /// When the election will be decided unless a better vote arrives first. `None` while no quorum
+    /// agrees.
     decide_at: Option<Time>,
     empty: EmptyVoter,
-    /// The leaders of those voters that have one, and whose files list other voters.
+    /// The leader of each voter that has one and whose file lists different voters.
     led_elsewhere: BTreeMap<NodeId, NodeId>,
 }
 
@@ -80,23 +82,22 @@ impl Looking {
         looking
     }
 
-    /// The next time at which the vote is repeated, the election decided, or an earlier round taken
-    /// up again.
+    /// The next time to retransmit the vote, decide the election or return to an earlier round.
     pub(crate) fn deadline(&self) -> Time {
         [self.decide_at, self.back_at].into_iter().flatten().fold(self.resend_at, Time::min)
     }
 
-    /// The beginning of the search, from which its length is counted.
+    /// When the election began, for measuring its duration.
     pub(crate) fn began(&self) -> Time {
         self.began
     }
 
-    /// The vote that it sends now.
+    /// The vote that this member currently sends.
     pub(crate) fn public_vote(&self, core: &Core) -> Vote {
         if self.empty.abstains(core) { Vote::NONE } else { self.proposal }
     }
 
-    /// Sends the vote to all voters, and counts it for this member itself.
+    /// Sends the vote to all other voters and counts it as this member's own.
     pub(crate) fn propose(&mut self, core: &mut Core, mesh: &mut Mesh, out: &mut Vec<Output>) {
         let message = notification(core, &self.public_vote(core), core.round, ServerState::Looking);
         for voter in core.ensemble.voters() {
@@ -113,7 +114,7 @@ impl Looking {
         Heard { vote: self.proposal, round: core.round, state: State::Looking, version: 2 }
     }
 
-    /// Time has passed.
+    /// Handles an expired deadline. Returns the outcome if the election is now decided.
     pub(crate) fn expired(
         &mut self,
         core: &mut Core,
@@ -168,7 +169,7 @@ impl Looking {
                 }
                 let abstains = self.empty.abstains(core);
                 let (me, settled) = (core.me, self.heard_settled(core, from, heard));
-                // Others may have elected this member without knowing what it knows.
+                // The others may have elected this member without knowing of the conflicting files.
                 let may_lead = |decided: &Decided| {
                     decided.vote.leader != me || !self.could_split(core, mesh, &decided.supporters)
                 };
@@ -201,7 +202,8 @@ impl Looking {
             self.join_voters(core, mesh, now, out);
         }
         if heard.round < core.round {
-            // It is in an earlier round, and learns of this one, unless this member is no voter.
+            // The sender is in an earlier round. If this member is a voter, it sends the current
+            // one.
             if !core.ensemble.is_voter(core.me) {
                 return;
             }
@@ -225,18 +227,18 @@ impl Looking {
         self.received.insert(from, heard);
     }
 
-    /// Takes a member without a vote of its own into the latest round in which it hears a voter,
-    /// and makes it repeat the best vote of that round.
+    /// Moves a member that has no vote of its own into the latest round of any connected voter, and
+    /// makes it echo the best vote of that round.
     ///
     /// A voter that knows of a later configuration may need this member for its quorum, and would
-    /// wait for its vote for ever. Two rules keep such a member from changing its round without
-    /// end:
-    /// - It goes by the last votes of all voters, not by each message as it comes. Otherwise two
-    ///   voters that do not hear each other would draw it to and fro.
-    /// - It goes back to an earlier round only after a pause. Otherwise two members without a vote
-    ///   would follow each other as fast as the network carries their messages.
+    /// otherwise wait for its vote indefinitely. Two rules prevent this member from switching
+    /// rounds endlessly:
+    /// - It considers the last votes of all voters together, not each message on arrival. Otherwise
+    ///   two voters that cannot reach each other would pull it back and forth.
+    /// - It returns to an earlier round only after a delay. Otherwise two members without a vote
+    ///   would chase each other's rounds as fast as the network delivers their messages.
     ///
-    /// Deviation: ZooKeeper never goes back to an earlier round.
+    /// Deviation: ZooKeeper never returns to an earlier round.
     fn join_voters(&mut self, core: &mut Core, mesh: &mut Mesh, now: Time, out: &mut Vec<Output>) {
         let lasts = core.limits.notify_max * 2;
         self.joinable.retain(|voter, (_, at)| mesh.is_linked(*voter) && now.since(*at) <= lasts);
@@ -266,11 +268,13 @@ impl Looking {
         self.propose(core, mesh, out);
     }
 
-    /// Counts the vote of a member that has a leader. That leader is followed if a quorum of the
-    /// committed configuration names it, and it says itself that it leads.
+    /// Counts the vote of a member that already has a leader. This member follows that leader if a
+    /// quorum of the committed configuration reports it and the leader itself confirms that it
+    /// leads.
     ///
-    /// A later configuration that only this member has seen is not asked: its quorum may need this
-    /// member itself. Deviation: ZooKeeper asks for a quorum of both, and then never joins.
+    /// A later configuration that only this member has seen is not consulted, because its quorum
+    /// may require this member itself. Deviation: ZooKeeper requires a quorum of both
+    /// configurations, and then never joins.
     fn heard_settled(&mut self, core: &mut Core, from: NodeId, heard: Heard) -> Option<Decided> {
         if !may_win(core, &heard.vote) {
             return None;
@@ -300,8 +304,8 @@ impl Looking {
         None
     }
 
-    /// Finds out whether a quorum agrees with this member's vote, and until when a better one may
-    /// come: not at all if every other voter agrees or cannot be reached.
+    /// Checks whether a quorum agrees with this member's vote, and sets how long to wait for a
+    /// better one. There is no wait if every other voter agrees or is unreachable.
     fn weigh(&mut self, core: &Core, mesh: &Mesh, now: Time) {
         let supporters = supporters(&self.received, &self.own(core));
         let could_split = self.could_split(core, mesh, &supporters);
@@ -312,8 +316,9 @@ impl Looking {
         let nobody_else = core.ensemble.voters().iter().all(|voter| {
             supporters.contains(voter) || *voter == core.me || mesh.is_out_of_reach(*voter)
         });
-        // A member that has just started may lack what the other one has decided alone, so it gives
-        // that one time to start as well. Deviation: ZooKeeper's goes on at once, and loses that.
+        // A member that has just started may lack entries that the other voter committed alone, so
+        // it gives that voter time to start too. Deviation: ZooKeeper proceeds immediately and
+        // loses those entries.
         let is_new = core.elected == Vote::NONE && !core.ensemble.is_quorum(&supporters);
         let latest = match nobody_else {
             _ if is_new => now.max(self.began + core.limits.sync_time()),
@@ -323,7 +328,8 @@ impl Looking {
         self.decide_at = Some(self.decide_at.map_or(latest, |at| at.min(latest)));
     }
 
-    /// Whether members with another file have, or could elect, a leader beside the proposed one.
+    /// Whether members with a different file have, or could elect, a leader other than the proposed
+    /// one.
     fn could_split(&self, core: &Core, mesh: &Mesh, supporters: &BTreeSet<NodeId>) -> bool {
         let has_other_leader = |(voter, leader): (&NodeId, &NodeId)| {
             core.other_files.differs(*voter) && *leader != self.proposal.leader
@@ -339,13 +345,13 @@ impl Looking {
     }
 }
 
-/// Whether the member that this vote names may lead. It must be a voter. If it is this member
-/// itself, it must have a vote for itself: otherwise the vote is from before it lost its disk, and
-/// it would lead with an empty history. Deviation: ZooKeeper accepts such a vote.
+/// Whether the candidate in this vote may lead. It must be a voter. If the candidate is this
+/// member, it must also have a vote for itself. Otherwise the vote predates the loss of its disk,
+/// and it would lead with an empty history. Deviation: ZooKeeper accepts such a vote.
 fn may_win(core: &Core, vote: &Vote) -> bool {
     core.ensemble.is_voter(vote.leader) && (vote.leader != core.me || Vote::own(core) != Vote::NONE)
 }
 
-/// When votes are repeated as rarely as this, each repetition is reported in the trace: the
-/// election has then lasted for seconds.
+/// Once the retransmission interval reaches this value, the election has lasted for seconds, and
+/// each retransmission is reported in the trace.
 const STALLED_MIN: Duration = Duration::from_secs(3);

@@ -1,9 +1,8 @@
-//! The connections of an election: one for each pair of members, made by the one with the larger
-//! id.
+//! The election connections: one per pair of members, opened by the member with the larger id.
 //!
-//! If the member with the smaller id has something to send, it connects as well, only says who it
-//! is, and closes; the other one then connects to it. Of several messages to a member only the last
-//! one counts: it replaces one that could not be sent yet. Source: ZooKeeper's `QuorumCnxManager`.
+//! If the member with the smaller id has something to send, it connects, sends only its id, and
+//! closes the connection; the other member then connects back. Only the latest message to a member
+//! matters, so it replaces any unsent one. Source: ZooKeeper's `QuorumCnxManager`.
 
 use super::settings::Settings;
 use super::vote::Heard;
@@ -30,13 +29,13 @@ pub(crate) struct Mesh {
     peers: BTreeMap<NodeId, Peer>,
     /// The next attempt to open the election port, if the last one failed.
     listen_at: Option<Time>,
-    /// Whether the configuration has named an address at which to listen.
+    /// Whether the configuration has provided an address to listen on.
     listens: bool,
-    /// The version of the configuration that was last asked for one.
+    /// The version of the configuration in which that address was last looked up.
     version: i64,
-    /// This member's own addresses, by the last configuration that named it. They are sent with the
-    /// first message on a connection. If a change has left this member out, others have no other
-    /// way to reach it, and may still need its vote.
+    /// This member's addresses, from the last configuration that listed it. They are sent in the
+    /// first message on a connection. If a reconfiguration has removed this member, the others have
+    /// no other way to reach it, and may still need its vote.
     own: Vec<Address>,
 }
 
@@ -48,33 +47,33 @@ struct Link {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 enum Stage {
-    /// This member is connecting to that one.
+    /// This member is connecting to the given member.
     Dialled(NodeId),
-    /// Another member has connected, and must say who it is until this time.
+    /// An incoming connection whose peer must identify itself by this deadline.
     Nameless(Time),
-    /// Votes to and from that member go over it.
+    /// The connection carries votes to and from the given member.
     Ready(NodeId),
 }
 
-/// The connections to another member, and what must be sent on the next one.
+/// The connections to another member, and the message to send on the next one.
 #[derive(Clone, Debug, Default, Hash)]
 struct Peer {
-    /// The connection that votes go over.
+    /// The connection that carries votes.
     ready: Option<LinkId>,
-    /// The connection that this member is making.
+    /// The outgoing connection attempt in progress.
     dialled: Option<LinkId>,
-    /// The last message to it in this election, which is sent when there is a new connection.
+    /// The last message to the peer in this election. It is retransmitted on each new connection.
     last: Option<Bytes>,
-    /// The addresses that it named when it connected, for members that are in no known
+    /// The addresses that the peer sent when it connected. Used for members that are in no known
     /// configuration.
     called_from: Option<Addresses>,
-    /// Whether the last connection broke or could not be made.
+    /// Whether the last connection was lost or could not be established.
     failed: bool,
-    /// When this member last answered it while looking itself: see [`Mesh::answer`].
+    /// When this member last responded to the peer while itself looking. See [`Mesh::answer`].
     answered: Option<Time>,
 }
 
-/// A vote that came, and from whom.
+/// A received vote and its sender.
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct Message {
     pub(crate) from: NodeId,
@@ -108,7 +107,7 @@ impl Mesh {
         }
     }
 
-    /// Opens the port when a member that was in no configuration at its start is in one.
+    /// Opens the port once a configuration lists a member that was not listed at startup.
     pub(crate) fn follow(&mut self, core: &Core, out: &mut Vec<Output>) {
         let version = core.ensemble.committed.version();
         if std::mem::replace(&mut self.version, version) != version && !self.listens {
@@ -122,20 +121,19 @@ impl Mesh {
         }
     }
 
-    /// The port could not be opened: it is tried again.
+    /// Handles a failure to open the port by scheduling a retry.
     pub(crate) fn listen_failed(&mut self, reason: String, now: Time, out: &mut Vec<Output>) {
         tell(Event::ListenFailed { port: "election", reason }, out);
         self.listen_at = Some(now + LISTEN_RETRY);
     }
 
-    /// The next time at which the port must be tried again, or a caller that has not said who it is
-    /// be dropped.
+    /// The next time to retry opening the port, or to drop a peer that has not identified itself.
     pub(crate) fn deadline(&self) -> Option<Time> {
         let nameless = self.links.values().filter_map(Link::nameless_until);
         nameless.chain(self.listen_at).min()
     }
 
-    /// Time has passed.
+    /// Handles an expired deadline.
     pub(crate) fn expired(&mut self, core: &Core, now: Time, out: &mut Vec<Output>) {
         if self.listen_at.is_some_and(|at| at <= now) {
             self.listen(core, out);
@@ -148,19 +146,19 @@ impl Mesh {
         }
     }
 
-    /// Whether this member cannot be heard: the last connection failed, and none is being made.
+    /// Whether `node` is unreachable: the last connection failed and no attempt is in progress.
     pub(crate) fn is_out_of_reach(&self, node: NodeId) -> bool {
         self.peers
             .get(&node)
             .is_some_and(|peer| peer.ready.is_none() && peer.dialled.is_none() && peer.failed)
     }
 
-    /// Whether there is a connection to this member.
+    /// Whether there is a connection to `node`.
     pub(crate) fn is_linked(&self, node: NodeId) -> bool {
         self.peers.get(&node).is_some_and(|peer| peer.ready.is_some())
     }
 
-    /// Sends a message to a member, now or when there is a connection.
+    /// Sends a message to a member, either now or once a connection is established.
     pub(crate) fn send(
         &mut self,
         core: &mut Core,
@@ -176,8 +174,8 @@ impl Mesh {
         }
     }
 
-    /// Answers a member that looks, if there is a connection to it. With a pause it is answered
-    /// only once in that time; it asks again anyway.
+    /// Responds to a looking member, if there is a connection to it. If `pause` is set, at most one
+    /// response is sent per pause; the member retransmits its vote anyway.
     pub(crate) fn answer(
         &mut self,
         core: &mut Core,
@@ -203,7 +201,8 @@ impl Mesh {
         *self = Mesh::default();
     }
 
-    /// The election is over: its messages are not sent again on new connections.
+    /// Forgets the messages of a finished election, so that they are not retransmitted on new
+    /// connections.
     pub(crate) fn forget(&mut self) {
         self.peers.values_mut().for_each(|peer| peer.last = None);
     }
@@ -221,7 +220,7 @@ impl Mesh {
         out.push(Output::Dial { link, channel: ELECTION, addresses });
     }
 
-    /// This member has connected to another one, or another one has connected.
+    /// Handles a newly established connection, outgoing or incoming.
     pub(crate) fn link_up(
         &mut self,
         core: &mut Core,
@@ -245,8 +244,8 @@ impl Mesh {
             peer.dialled = None;
         }
         if sid(to) > sid(core.me) {
-            // The other one has the larger id and will connect in turn. Until then it still counts
-            // as out of reach if it did before: the process that accepted may be about to end.
+            // The peer has the larger id and will connect back. If it was unreachable, it stays so
+            // until then, because the process that accepted may be about to exit.
             self.links.remove(&link);
             out.push(Output::Close { link });
         } else {
@@ -254,7 +253,7 @@ impl Mesh {
         }
     }
 
-    /// A connection is gone, or could not be made. Returns the member that is without one now.
+    /// Handles a lost or failed connection. Returns the member that is now disconnected.
     pub(crate) fn link_down(&mut self, link: LinkId) -> Option<NodeId> {
         let gone = self.links.remove(&link)?;
         let to = match gone.stage {
@@ -293,7 +292,7 @@ impl Mesh {
         }
     }
 
-    /// Bytes came: returns the votes that are complete with them.
+    /// Handles received bytes and returns the votes that they complete.
     pub(crate) fn received(
         &mut self,
         core: &mut Core,
@@ -320,7 +319,7 @@ impl Mesh {
         loop {
             match found.inbound.next(message_len) {
                 Ok(Some(frame)) => {
-                    // A notification that cannot be read is ignored: its end is known all the same.
+                    // A malformed notification is skipped. The framing is still intact.
                     let Ok(said) = Notification::decode(&frame[MESSAGE_HEAD..]) else { continue };
                     let configuration = said.config.map(str::to_owned);
                     let (heard, (rest, identity)) =
@@ -338,7 +337,8 @@ impl Mesh {
         }
     }
 
-    /// Reads who has connected. Returns its id if this connection carries votes from now on.
+    /// Reads the peer's opening message. Returns its id if this connection carries votes from now
+    /// on.
     fn name(&mut self, core: &mut Core, link: LinkId, out: &mut Vec<Output>) -> Option<NodeId> {
         let found = self.links.get_mut(&link)?;
         let opening = match found.inbound.next(opening_len) {
@@ -371,8 +371,8 @@ impl Mesh {
             self.attach(from, link, out);
             return Some(from);
         }
-        // This member has the larger id, and makes the connection itself. The other one has
-        // forgotten an older connection, or it would not have connected.
+        // This member has the larger id, so it opens the connection itself. Any older connection is
+        // stale, or the peer would not have connected.
         let stale = peer.ready.take();
         for link in [Some(link), stale].into_iter().flatten() {
             self.links.remove(&link);
@@ -396,7 +396,7 @@ impl Mesh {
     }
 }
 
-/// The first message of the member that connects.
+/// Encodes the first message on an outgoing connection.
 fn opening(core: &Core, own: &[Address]) -> Bytes {
     let mut addresses = own.to_vec();
     let form = match (addresses.is_empty(), core.multi_address) {
@@ -412,9 +412,9 @@ fn opening(core: &Core, own: &[Address]) -> Bytes {
     Bytes::from(bytes)
 }
 
-/// The size of the length before each message, in bytes.
+/// The size of each message's length prefix, in bytes.
 const MESSAGE_HEAD: usize = 4;
-/// How long to wait before a port is tried again that could not be opened.
+/// The delay before retrying a port that could not be opened.
 const LISTEN_RETRY: Duration = Duration::from_secs(1);
-/// The most connections on the election port, and the most members that are remembered.
+/// The maximum number of connections on the election port, and of remembered peers.
 const LINKS_MAX: usize = 1024;

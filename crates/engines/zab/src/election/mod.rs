@@ -1,16 +1,16 @@
-//! Fast leader election: members tell each other their votes until a quorum has the same one.
+//! Fast leader election: members exchange votes until a quorum agrees on one.
 //!
-//! Each member votes for itself at first, and for a better candidate as soon as it hears of one:
+//! Each member votes for itself at first, and for a better candidate as soon as it learns of one:
 //!
 //! ```text
-//!            votes for   hears                          votes for
+//!            votes for   receives                       votes for
 //! member 1   1 (5, 7)    3 (5, 9)                       3
 //! member 2   2 (5, 9)    3 (5, 9): equal, larger id     3
 //! member 3   3 (5, 9)                                   3: all agree, and 3 leads
 //! ```
-//! The winner has the best history of the quorum, so it need not fetch anything. Safety does not
-//! rest on that: a member that is elected wrongly finds no quorum in discovery. Deviation: an
-//! election does not wait for better votes when every voter that can be reached has been heard.
+//! The winner has the best history in the quorum, so it does not need to fetch entries. Safety does
+//! not depend on this: a wrongly elected member fails to gather a quorum in discovery. Deviation:
+//! an election does not wait for better votes once every reachable voter has voted.
 
 mod count;
 mod empty;

@@ -1,15 +1,16 @@
-//! Compares the members' settings, which travel as a suffix of notifications.
+//! Compares the members' settings, which are sent as a suffix of election notifications.
 //!
-//! Settings change only at a start, and a member that starts exchanges notifications with all
-//! voters. The suffix is the lines `name=value`, their length in four bytes, and a mark. It comes
-//! before the identity. ZooKeeper ignores it and sends none, so its settings are not compared.
+//! Settings change only at startup, and a starting member exchanges notifications with all voters.
+//! The suffix consists of `name=value` lines, their length in four bytes, and a magic number. It
+//! precedes the identity. ZooKeeper ignores the suffix and sends none, so its settings are not
+//! compared.
 
 use crate::core::Core;
 use base::NodeId;
 use broadcast::{Difference, Output};
 use std::collections::BTreeMap;
 
-/// This member's settings, and how those of the others differed in their last notifications.
+/// This member's settings, and the differences found in each other member's last notification.
 #[derive(Clone, Debug, Default, Hash)]
 pub(crate) struct Settings {
     pub(crate) own: Vec<String>,
@@ -46,7 +47,7 @@ impl Core {
         }
     }
 
-    /// The known differences from the present members, in their settings and in their voters.
+    /// The known differences from the current members, in settings and in voter lists.
     pub(crate) fn differences(&self) -> Vec<Difference> {
         let settings = self.settings.differences.values().flatten().cloned();
         let all = settings.chain(self.other_files.differences(&self.ensemble.committed));

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use jute::Encode;
 use wire::quorum::{NOTIFICATION_VERSION, Notification, ServerState};
 
-/// The member that is to lead, with the end and the epoch of its history.
+/// A candidate for leader, with the last zxid and the epoch of its history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Vote {
     pub(crate) leader: NodeId,
@@ -16,12 +16,12 @@ pub(crate) struct Vote {
 }
 
 impl Vote {
-    /// The vote of a member that has none: every other vote is better.
+    /// The placeholder for a member that has no vote. Every other vote is better.
     pub(crate) const NONE: Vote =
         Vote { leader: node(i64::MIN), zxid: Zxid(i64::MIN), epoch: i64::MIN };
 
-    /// A member's vote for itself. It has none if it is no voter, if its state cannot be used, or
-    /// if it has lost its disk and with it what it promised.
+    /// A member's vote for itself. It has none if it is not a voter, if its state is unusable, or
+    /// if it has lost its disk and thus its promises.
     pub(crate) fn own(core: &Core) -> Vote {
         if !core.ensemble.am_voter() || core.wants_snapshot || core.is_lost {
             return Vote::NONE;
@@ -30,9 +30,9 @@ impl Vote {
         Vote { leader: core.me, zxid, epoch }
     }
 
-    /// Whether this vote is better than another: by epoch, then by the end of the history, then by
-    /// id. A vote for a member without weight is never better, nor one for a member that some voter's
-    /// file does not list. Such a member's own vote loses against an equal history.
+    /// Whether this vote is better than `other`, comparing by epoch, then last zxid, then id. A
+    /// vote never wins if its candidate has zero weight or is missing from some voter's file. Such
+    /// a candidate's own vote loses against an equal history.
     pub(crate) fn beats(&self, other: &Vote, core: &Core) -> bool {
         let is_listed = |vote: &Vote| core.other_files.all_list(vote.leader);
         let rank = |vote: &Vote| (vote.epoch, vote.zxid, is_listed(vote), sid(vote.leader));
@@ -40,14 +40,14 @@ impl Vote {
     }
 }
 
-/// A vote as another member has sent it.
+/// A vote received from another member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Heard {
     pub(crate) vote: Vote,
-    /// The sender's round. While members look, only votes of the same round are compared.
+    /// The sender's round. Votes of looking members are compared only within the same round.
     pub(crate) round: i64,
     pub(crate) state: State,
-    /// The version of the message; 0 from old members, whose epochs cannot be compared.
+    /// The message version. Old members send 0, and their epochs cannot be compared.
     pub(crate) version: i32,
 }
 
@@ -83,9 +83,9 @@ impl Heard {
         self.state == State::Looking
     }
 
-    /// Whether both votes count for the same leader. Votes of members that look must be equal.
-    /// Members that have a leader may have joined it at different times, so their zxids and rounds
-    /// may differ.
+    /// Whether both votes count for the same leader. Votes of looking members must be equal.
+    /// Members that already have a leader may have joined it at different times, so their zxids and
+    /// rounds may differ.
     pub(crate) fn agrees(&self, other: &Heard) -> bool {
         if self.state == State::Looking || other.state == State::Looking {
             return self.vote == other.vote && self.round == other.round;
@@ -97,7 +97,7 @@ impl Heard {
     }
 }
 
-/// A notification of this vote, encoded, with this member's configuration, settings and identity.
+/// Encodes a notification with this vote and this member's configuration, settings and identity.
 pub(crate) fn notification(core: &Core, vote: &Vote, round: i64, state: ServerState) -> Bytes {
     let text = core.ensemble.committed.to_string();
     let notification = Notification {

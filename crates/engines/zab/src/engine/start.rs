@@ -1,5 +1,5 @@
-//! How a host starts the engine, tells it about its settings and the service's state, and asks
-//! for its standing.
+//! The calls with which a host starts the engine, passes in its settings and the service's state,
+//! and queries its relation to the ensemble.
 
 use super::{Role, Zab};
 use crate::config::{Config, Durable};
@@ -14,15 +14,16 @@ use std::collections::BTreeMap;
 use wire::quorum::Membership;
 
 impl Zab {
-    /// Starts a member from what is on its disk. It looks for a leader.
+    /// Starts a member from its durable state. The member begins by looking for a leader.
     ///
-    /// Prefer [`Zab::recover_with`], which enables safeguards that need more facts.
+    /// Prefer [`Zab::recover_with`], which enables safeguards that need more information from the
+    /// host.
     #[must_use]
     pub fn recover(config: Config, durable: Durable, now: Time, out: &mut Vec<Output>) -> Zab {
         Zab::recover_with(config, durable, Safeguards::default(), now, out)
     }
 
-    /// As [`Zab::recover`], with these safeguards.
+    /// Like [`Zab::recover`], but with the given safeguards.
     #[must_use]
     pub fn recover_with(
         config: Config,
@@ -43,8 +44,8 @@ impl Zab {
         zab
     }
 
-    /// Gives the settings that should be the same on all members, as `name=value`. Call it right
-    /// after the start. Differences are logged, and listed in [`Zab::relations`].
+    /// Provides the settings that should be the same on all members, as `name=value`. Call it right
+    /// after startup. Differences are logged, and listed in [`Zab::relations`].
     pub fn set_settings(&mut self, settings: Vec<String>, out: &mut Vec<Output>) {
         self.core.settings.own = settings;
         if let Role::Looking(looking) = &mut self.role {
@@ -52,7 +53,7 @@ impl Zab {
         }
     }
 
-    /// This member's standing in its ensemble.
+    /// How this member relates to the rest of its ensemble.
     #[must_use]
     pub fn relations(&self) -> Relations {
         let core = &self.core;
@@ -63,7 +64,7 @@ impl Zab {
         }
     }
 
-    /// The service's state was replaced, and now shows this configuration: see
+    /// Reports that the service's state was replaced and now contains this configuration. See
     /// [`Safeguards::with_shown_configuration`]. Call it before
     /// [`Input::SnapshotInstalled`](broadcast::Input::SnapshotInstalled) and
     /// [`Input::ResetDone`](broadcast::Input::ResetDone).

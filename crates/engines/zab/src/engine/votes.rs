@@ -1,4 +1,4 @@
-//! Notifications from other members: which of them count, and how this member answers.
+//! Election notifications from other members: which ones count, and how this member responds.
 
 use super::{Role, Zab};
 use crate::election::{Heard, Vote, notification};
@@ -9,7 +9,7 @@ use bytes::Bytes;
 use wire::quorum::ServerState;
 
 impl Zab {
-    /// Bytes came on a connection of the election port.
+    /// Handles bytes received on an election connection.
     pub(super) fn notifications_came(
         &mut self,
         link: LinkId,
@@ -34,8 +34,8 @@ impl Zab {
         }
     }
 
-    /// Closes the connection to a member of another ensemble. It is answered first, so that it logs
-    /// the reason too, or joins this ensemble if its own identity is only tentative.
+    /// Closes the connection to a member of another ensemble. A notification is sent first, so that
+    /// the peer also logs the reason, or joins this ensemble if its own identity is only tentative.
     fn refuse_stranger(
         &mut self,
         link: LinkId,
@@ -53,7 +53,7 @@ impl Zab {
         self.reach_changed(now, out);
     }
 
-    /// A member has sent its vote.
+    /// Handles a vote from another member.
     pub(super) fn notified(
         &mut self,
         from: NodeId,
@@ -72,12 +72,13 @@ impl Zab {
         if is_voter && heard.is_looking() {
             self.looking.insert(from, heard);
         }
-        // A member that looks wants an answer. But a voter asks voters only, so if it is none here,
-        // its message to this voter is itself an answer.
+        // A looking member expects a response. However, a voter queries only voters, so if this
+        // member is not one, a voter's message is itself a response.
         let asks = heard.is_looking() && (!is_voter || self.core.ensemble.is_voter(self.core.me));
         if asks {
             let message = notification(&self.core, &vote, round, state);
-            // Two that look, each of which takes the other for no voter, would answer each answer.
+            // Rate limit: two looking members that each consider the other a non-voter would
+            // respond to each other endlessly.
             let looks = matches!(self.role, Role::Looking(_));
             let pause = looks.then_some(self.core.limits.notify_min);
             self.mesh.answer(&mut self.core, from, message, (now, pause), out);
@@ -88,7 +89,7 @@ impl Zab {
         }
     }
 
-    /// The state, vote and round that this member answers to others.
+    /// The state, vote and round that this member reports to others.
     fn vote(&self) -> (ServerState, Vote, i64) {
         let core = &self.core;
         let state = match &self.role {
@@ -103,10 +104,10 @@ impl Zab {
         (state, core.elected, core.elected_round)
     }
 
-    /// Takes over a later configuration that another member names as committed, during an election.
-    /// Deviation: not one that this member's state shows to be over. Otherwise a removed member
-    /// that starts with version 0 could take it from one that missed the change, and the two could
-    /// elect a leader by it.
+    /// During an election, adopts a later configuration that another member reports as committed.
+    /// Deviation: a configuration older than the one in this member's state is ignored. Otherwise a
+    /// removed member that starts with version 0 could adopt it from a member that missed the
+    /// reconfiguration, and the two could elect a leader under it.
     fn adopt(&mut self, text: &str, now: Time, out: &mut Vec<Output>) {
         if !self.core.reconfig || !matches!(self.role, Role::Looking(_)) {
             return;

@@ -1,6 +1,6 @@
-//! Broadcast: the leader sends what its service proposes, and decides it in the same order.
+//! Broadcast: the leader sends its service's proposals and commits them in the same order.
 //!
-//! All packets of a batch go into one frame of bytes, which is encoded once for all learners.
+//! All packets of a batch go into one frame, which is encoded once for all learners.
 
 use super::{Leading, Lost, Phase};
 use crate::core::Core;
@@ -14,10 +14,10 @@ use wire::quorum::{
 };
 
 impl Leading {
-    /// Writes and sends what the service proposes, or refuses it item by item.
+    /// Persists and sends the service's proposals. Invalid proposals are rejected individually.
     ///
     /// # Errors
-    /// If the epoch has no zxids left: a new one must begin.
+    /// If the epoch has run out of zxids, so that a new one must begin.
     pub(crate) fn propose(
         &mut self,
         core: &mut Core,
@@ -28,8 +28,7 @@ impl Leading {
         let mut frame = Vec::with_capacity(size);
         for Proposal { context, at, item } in proposals {
             let is_next = at == core.history.last().next() && at.epoch() == self.start().epoch();
-            // One change of the configuration at a time: during two, decisions would need three
-            // quorums.
+            // Only one reconfiguration at a time: with two, decisions would need three quorums.
             let is_second = core.ensemble.next().is_some() && core.changes_configuration(&item);
             if self.phase != Phase::Broadcast || !is_next || is_second {
                 let decision = Decision::Rejected(Refusal::OutOfOrder);
@@ -46,7 +45,7 @@ impl Leading {
         Ok(())
     }
 
-    /// Sends a frame to all learners that get what is new: followers or observers, as `to` says.
+    /// Sends a frame to all learners that receive new entries. `to` selects followers or observers.
     fn send_all(&self, frame: Vec<u8>, to: impl Fn(bool) -> bool, out: &mut Vec<Output>) {
         if frame.is_empty() {
             return;
@@ -59,11 +58,11 @@ impl Leading {
         }
     }
 
-    /// Decides what a quorum has on its disks. An entry that changes the configuration is decided
-    /// alone, since those behind it need a quorum of the new one only.
+    /// Commits the entries that a quorum has on disk. A reconfiguration is committed on its own,
+    /// because later entries need a quorum of only the new configuration.
     ///
     /// # Errors
-    /// If a configuration takes effect by which another member leads.
+    /// If a configuration takes effect that designates another leader.
     pub(super) fn decide(&mut self, core: &mut Core, out: &mut Vec<Output>) -> Result<(), Lost> {
         if let Some(designated) = self.successor.take() {
             core.designate(sid(designated));
@@ -99,8 +98,8 @@ impl Leading {
         core.history.commit(upto, out);
     }
 
-    /// Decides the next entry, which changes the configuration, and names the member that leads by
-    /// it.
+    /// Commits the next entry, which is a reconfiguration, and designates the leader of the new
+    /// configuration.
     fn reconfigure(&self, core: &mut Core, out: &mut Vec<Output>) -> Result<(), Lost> {
         let Some(entry) = core.history.undecided().next() else { return Ok(()) };
         let (at, item) = (entry.at, entry.item.clone());
@@ -131,7 +130,7 @@ impl Leading {
         best.into_iter().rev().map(|(_, node)| node).collect()
     }
 
-    /// The last zxid that a quorum has on its disks, with all before it.
+    /// The last zxid up to which a quorum has all entries on disk.
     fn decidable(&self, core: &Core) -> Option<Zxid> {
         let mut places = vec![(core.history.synced(), core.me)];
         for learner in self.learners.values().filter(|learner| learner.counts()) {
@@ -140,10 +139,11 @@ impl Leading {
         core.ensemble.reached(places).map(|at| at.min(core.history.last()))
     }
 
-    /// More is durable on this leader's own disk, which may complete a quorum in each phase.
+    /// Handles newly durable records on this leader's disk, which may complete a quorum in any
+    /// phase.
     ///
     /// # Errors
-    /// As [`Leading::decide`].
+    /// See [`Leading::decide`].
     pub(crate) fn durable(
         &mut self,
         core: &mut Core,

@@ -1,8 +1,9 @@
-//! Discovery: a quorum promises to take part in an epoch that no leader has had before.
+//! Discovery: a quorum promises to take part in an epoch that no earlier leader has used.
 //!
-//! In: FOLLOWERINFO with the largest epoch that a voter has promised. Out: LEADERINFO with a larger
-//! one. After a quorum's ACKEPOCH no earlier leader can decide anything: it would need one of these
-//! voters. Source: Junqueira, Reed, Serafini, "Zab", DSN 2011, phase 1.
+//! The leader receives FOLLOWERINFO with the largest epoch that each voter has promised, and sends
+//! LEADERINFO with a larger one. Once a quorum has sent ACKEPOCH, no earlier leader can commit
+//! anything, because it would need one of these voters. Source: Junqueira, Reed, Serafini, "Zab",
+//! DSN 2011, phase 1.
 
 use super::handshake::{identity_of, leader_info, read_epoch_ack, read_info};
 use super::peers::{Stage, taken_over};
@@ -16,7 +17,7 @@ use trace::Ensemble as Event;
 use wire::quorum::{Packet, PacketKind, decode_epoch_ack};
 
 impl Leading {
-    /// FOLLOWERINFO or OBSERVERINFO: a learner says who it is.
+    /// Handles FOLLOWERINFO or OBSERVERINFO, with which a learner identifies itself.
     pub(super) fn info(
         &mut self,
         core: &mut Core,
@@ -44,15 +45,15 @@ impl Leading {
             core.foreseen = core.foreseen.max(accepted);
         }
         if self.is_established() && accepted > self.epoch && core.ensemble.is_voter(who) {
-            // Its promise forbids it to join this epoch. The next one will be later than its
-            // promise.
+            // The voter's promise forbids it to join this epoch. The next epoch will be later.
             self.outdated = Some((who, accepted));
         }
         if self.phase > Phase::Discovery {
             self.offer(core, link, out);
             return Ok(());
         }
-        // Also if it came as an observer: it may not know the configuration yet by which it votes.
+        // Count it even if it connected as an observer: it may not yet know the configuration that
+        // makes it a voter.
         if core.ensemble.is_voter(who) {
             self.connected.insert(who, accepted);
         }
@@ -60,8 +61,8 @@ impl Leading {
         Ok(())
     }
 
-    /// A member that connects again replaces its old connection. If that one is still in use,
-    /// another server has the same id, and the new one is refused.
+    /// Replaces the old connection of a member that reconnects. If the old connection is still
+    /// active, two servers have the same id, and the new connection is rejected.
     fn take_over(
         &mut self,
         core: &Core,
@@ -76,8 +77,8 @@ impl Leading {
         Ok(())
     }
 
-    /// A voter that elected this leader looks for another one. If this leader has waited long
-    /// enough for its quorum, it gives up, and takes part in the new election.
+    /// Handles a voter that elected this leader but is looking again. If this leader has waited
+    /// long enough for its quorum, it steps down and joins the new election.
     pub(crate) fn looks_again(
         &self,
         core: &Core,
@@ -124,7 +125,7 @@ impl Leading {
         self.send(link, leader_info(core, self.epoch), core.history.lsn(), out);
     }
 
-    /// ACKEPOCH: a learner has promised the epoch, and says where its history ends.
+    /// Handles ACKEPOCH, with which a learner promises the epoch and reports its last zxid.
     pub(super) fn epoch_ack(
         &mut self,
         core: &mut Core,
@@ -140,7 +141,8 @@ impl Leading {
         let who = learner.node;
         if let Some(epoch) = epoch {
             let standing = (i64::from(epoch), last);
-            // A history that ends at the beginning of this member's own epoch is a part of its own.
+            // A history that ends at the start of this leader's current epoch is a prefix of the
+            // leader's history.
             let is_start = standing == (self.initial.0, epoch_start(self.initial.0));
             if standing > self.initial && !is_start {
                 let (own_epoch, own_last) = self.initial;
@@ -178,8 +180,8 @@ impl Leading {
         self.synchronize_all(core, out);
     }
 
-    /// Starts the time limit of the next phase. Learners that waited for this leader were not
-    /// silent by their own fault, so they get all of it.
+    /// Starts the timeout of the next phase. Learners that were only waiting for this leader get
+    /// the full timeout again.
     fn begin_phase(&mut self, core: &Core, now: Time) {
         self.until = now + core.limits.init_time();
         for learner in self.learners.values_mut() {
@@ -189,7 +191,8 @@ impl Leading {
         }
     }
 
-    /// Confirms the ensemble's identity once all voters have stored it. The next PING tells them.
+    /// Confirms the ensemble's identity once all voters have stored it. The next PING announces the
+    /// confirmation.
     pub(super) fn confirm_identity(&self, core: &mut Core, out: &mut Vec<Output>) {
         if !self.is_established() || core.identity.is_none_or(|ours| ours.is_confirmed()) {
             return;
@@ -204,7 +207,8 @@ impl Leading {
         }
     }
 
-    /// Gives the configuration its first version, in the first epoch in which it can be changed.
+    /// Assigns the configuration its first version, in the first epoch with reconfiguration
+    /// enabled.
     fn propose_configuration(&self, core: &mut Core, out: &mut Vec<Output>) {
         if core.reconfig && core.ensemble.last_seen().version() == 0 {
             let first = core.ensemble.committed.clone().with_version(self.start().0);

@@ -1,4 +1,5 @@
-//! The packets by which a learner joins. A leader uses them, and a follower that serves observers.
+//! The handshake packets with which a learner joins. Used by leaders and by followers that serve
+//! observers.
 
 use super::peers::{Learner, Stage};
 use super::sync::Plan;
@@ -11,12 +12,12 @@ use wire::quorum::{
     LearnerInfo, PROTOCOL_VERSION, Packet, PacketKind, encode_leader_info, put_packet,
 };
 
-/// Reads FOLLOWERINFO or OBSERVERINFO: who the learner is, and the largest epoch that it has
+/// Parses FOLLOWERINFO or OBSERVERINFO: the learner's id and the largest epoch that it has
 /// promised.
 ///
 /// # Errors
-/// Why it cannot join: it does not name itself, is too old, belongs to another ensemble, or has a
-/// later configuration.
+/// The reason why the learner cannot join: it sent no id, its protocol is too old, it belongs to
+/// another ensemble, or it has a later configuration.
 pub(crate) fn read_info(core: &Core, packet: &Packet<'_>) -> Result<(LearnerInfo, i64), String> {
     let info = LearnerInfo::decode(packet.data).map_err(|error| error.to_string())?;
     let info = info.ok_or("it did not say its id")?;
@@ -51,10 +52,10 @@ pub(crate) fn identity_of(packet: &Packet<'_>) -> Option<Identity> {
     Identity::split(packet.data?).1
 }
 
-/// Reads ACKEPOCH: where the learner's history ends.
+/// Parses ACKEPOCH and returns the learner's last zxid.
 ///
 /// # Errors
-/// If it is another packet.
+/// If the packet is of another kind.
 pub(crate) fn read_epoch_ack(packet: &Packet<'_>) -> Result<Zxid, String> {
     if packet.kind() != Some(PacketKind::AckEpoch) {
         return Err(format!("packet {} came where ACKEPOCH was to come", packet.kind));
@@ -62,10 +63,10 @@ pub(crate) fn read_epoch_ack(packet: &Packet<'_>) -> Result<Zxid, String> {
     Ok(Zxid(packet.zxid))
 }
 
-/// Reads the ACK of NEWLEADER: the learner has the history and the epoch.
+/// Checks the ACK of NEWLEADER, which confirms that the learner has the history and the epoch.
 ///
 /// # Errors
-/// If it is another packet, or of another epoch.
+/// If the packet is of another kind or for another epoch.
 pub(crate) fn read_history_ack(packet: &Packet<'_>, epoch: i64) -> Result<(), String> {
     let start = epoch_start(epoch);
     if packet.kind() != Some(PacketKind::Ack) || Zxid(packet.zxid) != start {
@@ -76,8 +77,8 @@ pub(crate) fn read_history_ack(packet: &Packet<'_>, epoch: i64) -> Result<(), St
 }
 
 impl Learner {
-    /// Notes that the learner, whose history ended at `from`, was sent what it lacks. With that it
-    /// has everything up to `upto`.
+    /// Records that the learner, whose history ended at `from`, has been sent everything up to
+    /// `upto`.
     pub(crate) fn was_sent(&mut self, plan: Plan, from: Zxid, upto: Zxid, out: &mut Vec<Output>) {
         let method = method_of(plan);
         self.stage = Stage::Synced;

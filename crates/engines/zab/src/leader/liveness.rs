@@ -1,7 +1,7 @@
-//! How a leader notices that learners are gone or too slow, and that it has no quorum any more.
+//! How a leader detects failed or slow learners, and the loss of its quorum.
 //!
-//! It steps down at once when the followers that are left are no quorum. A leader that is cut off
-//! from the others stops serving by that, while they elect another one.
+//! The leader steps down as soon as the remaining followers no longer form a quorum with it. A
+//! partitioned leader thus stops serving while the other members elect a new one.
 
 use super::peers::Stage;
 use super::{Leading, Lost, Phase};
@@ -20,7 +20,7 @@ impl Leading {
         self.listen_at.map_or(at, |listen| at.min(listen))
     }
 
-    /// Time has passed.
+    /// Handles an expired deadline.
     pub(crate) fn expired(
         &mut self,
         core: &mut Core,
@@ -62,8 +62,8 @@ impl Leading {
         self.decide_alone(core, out)
     }
 
-    /// The oracle has changed its mind. Without it this leader may have no quorum; with it the leader
-    /// goes on from where it waits for the other voter.
+    /// Handles a change in the oracle's decision. If permission is withdrawn, this leader may lose
+    /// its quorum. If it is granted, the leader stops waiting for the other voter and proceeds.
     pub(crate) fn oracle_changed(
         &mut self,
         core: &mut Core,
@@ -77,7 +77,7 @@ impl Leading {
         self.decide_alone(core, out)
     }
 
-    /// Decides what waits for a follower that is gone, if the oracle allows that.
+    /// Commits the entries that were waiting for a lost follower, if the oracle allows it.
     pub(super) fn decide_alone(
         &mut self,
         core: &mut Core,
@@ -92,7 +92,7 @@ impl Leading {
         let silent: Vec<(LinkId, Duration)> = (self.learners.iter())
             .map(|(link, learner)| (*link, learner.stage, now.since(learner.heard)))
             .filter(|(_, stage, silence)| {
-                // A registered learner has nothing to say until a quorum has connected.
+                // A registered learner sends nothing until a quorum has connected.
                 let joined = *stage >= Stage::Installed;
                 *stage != Stage::Registered
                     && *silence > if joined { limits.sync_time() } else { limits.init_time() }
@@ -129,8 +129,8 @@ impl Leading {
         Ok(())
     }
 
-    /// An error if this leader is established, and the followers that are left are no quorum with
-    /// it.
+    /// Returns an error if this leader is established and no longer forms a quorum with its
+    /// remaining followers.
     pub(super) fn has_quorum(&self, core: &Core) -> Result<(), Lost> {
         if self.phase != Phase::Broadcast {
             return Ok(());
@@ -147,5 +147,5 @@ impl Leading {
     }
 }
 
-/// How long to wait before a port is tried again that could not be opened.
+/// The delay before retrying a port that could not be opened.
 pub(crate) const LISTEN_RETRY: Duration = Duration::from_millis(100);

@@ -1,4 +1,5 @@
-//! What a leader knows of each learner, or a follower of each observer that it serves.
+//! The state that a leader keeps per learner, and that a follower keeps per observer that it
+//! serves.
 
 use super::sync::Plan;
 use crate::core::Core;
@@ -9,49 +10,52 @@ use broadcast::LinkId;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-/// One learner, from its connection on.
+/// The state of one learner connection.
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct Learner {
-    /// Its id; meaningless before the stage `Registered`.
+    /// The learner's id. Meaningless before the stage `Registered`.
     pub(crate) node: NodeId,
     pub(crate) stage: Stage,
-    /// Bytes that came and do not make a whole packet yet.
+    /// Received bytes that do not form a whole packet yet.
     pub(crate) inbound: Inbound,
     /// Whether it has joined as an observer, and so acknowledges no proposals.
     pub(crate) observes: bool,
-    /// The identity with which it came; `None` if it keeps none.
+    /// The ensemble identity that the learner sent; `None` if it keeps none.
     pub(crate) identity: Option<Identity>,
-    /// When it was last heard, or connected.
+    /// When the learner last sent data, or connected.
     pub(crate) heard: Time,
-    /// Up to where it has the log on its disk, by its acknowledgements. It counts for decisions
-    /// from the stage `Installed` on.
+    /// The zxid up to which the learner has acknowledged having the log on disk. It counts toward
+    /// quorums from the stage `Installed` on.
     pub(crate) acknowledged: Zxid,
-    /// The end of the history that it was sent when it joined; its `Ack` of NEWLEADER covers that.
+    /// The end of the history that the learner was sent when it joined. Its `Ack` of NEWLEADER
+    /// covers that history.
     pub(crate) synced_upto: Zxid,
-    /// Whether it was sent the whole state then, which counts for another limit than a difference.
+    /// Whether the learner was sent a snapshot. Snapshots and DIFFs have separate concurrency
+    /// limits.
     pub(crate) is_sent_state: bool,
-    /// The rounds of the pings that it has not answered, oldest first: answers come in order.
+    /// The rounds of the outstanding pings, oldest first. Responses arrive in order.
     pub(crate) pings: VecDeque<u64>,
-    /// The round of the last ping that it has answered; see `reads`.
+    /// The round of the last ping that the learner responded to. See `reads`.
     pub(crate) ponged: u64,
-    /// A proposal that it must acknowledge within `syncLimit`, and when that time began.
+    /// A proposal that the learner must acknowledge within `syncLimit`, and when that timer
+    /// started.
     pub(crate) mark: Option<(Zxid, Time)>,
 }
 
-/// The steps of a learner, in order. From `Synced` on it gets everything that is new.
+/// The stages of a learner, in order. From `Synced` on, it receives all new entries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum Stage {
-    /// It has connected, and not said who it is.
+    /// The learner has connected but not identified itself.
     Nameless,
     /// It has sent FOLLOWERINFO or OBSERVERINFO, and waits for the epoch.
     Registered,
     /// It was sent LEADERINFO, and has not promised the epoch yet.
     Offered,
-    /// It has promised the epoch. Its history ends at this zxid, and it waits for what it lacks.
+    /// It has promised the epoch and waits for the missing entries. Its history ends at this zxid.
     Promised(Zxid),
-    /// The same, while the host reads the log for it.
+    /// Like `Promised`, while the host reads the log for this learner.
     ReadingLog(Zxid),
-    /// It was sent what it lacks and NEWLEADER, and has not acknowledged that.
+    /// It was sent the missing entries and NEWLEADER, and has not acknowledged them yet.
     Synced,
     /// It has the history and the epoch on its disk, and waits for UPTODATE.
     Installed,
@@ -77,13 +81,13 @@ impl Learner {
         }
     }
 
-    /// Whether it is sent everything that is proposed or decided from now on.
+    /// Whether the learner is sent everything that is proposed or committed from now on.
     pub(crate) fn is_forwarded(&self) -> bool {
         self.stage >= Stage::Synced
     }
 
-    /// Whether its acknowledgements count for decisions: it is a follower that has the initial
-    /// history.
+    /// Whether the learner's acknowledgements count toward quorums: it is a follower that has the
+    /// initial history.
     pub(crate) fn counts(&self) -> bool {
         self.stage >= Stage::Installed && !self.observes
     }
@@ -98,13 +102,13 @@ pub(crate) fn link_of(learners: &Learners, node: NodeId) -> Option<LinkId> {
     learners.iter().find(|(_, learner)| named(learner)).map(|(link, _)| *link)
 }
 
-/// Whether as many learners as allowed are being sent a state, or a difference if that is the plan.
-/// An observer must wait then.
+/// Whether the limit on concurrent snapshot or DIFF transfers, whichever `plan` needs, has been
+/// reached. An observer must then wait.
 pub(crate) fn is_full(core: &Core, learners: &Learners, plan: Plan) -> bool {
     let is_state = match plan {
         Plan::Snap => true,
         Plan::Diff { .. } | Plan::Trunc { .. } => false,
-        Plan::ReadLog => return false, // the log decides which of the two it will be
+        Plan::ReadLog => return false, // the log determines which limit applies
     };
     let limits = &core.limits;
     let most = if is_state { limits.snapshots_max } else { limits.differences_max };
@@ -113,11 +117,11 @@ pub(crate) fn is_full(core: &Core, learners: &Learners, plan: Plan) -> bool {
     learners.values().filter(sent).count() >= most
 }
 
-/// The old connection of a member that connects again; the new one replaces it.
+/// Finds the old connection of a reconnecting member, which the new connection replaces.
 ///
 /// # Errors
-/// If another server uses this id: it is this member's own, or the old connection was heard within
-/// the given time.
+/// If another server uses the same id: either it is this member's own id, or the old connection
+/// received data within the given time.
 pub(crate) fn taken_over(
     core: &Core,
     learners: &Learners,

@@ -1,8 +1,9 @@
-//! When a read may run that must see everything that was decided, or even proposed, before it.
+//! Determines when a read can be served that must see all earlier commits, or even all earlier
+//! proposals.
 //!
-//! A linearizable read notes the last decided zxid, and then needs a round of pings. A quorum's
-//! answers to pings that left after the read arrived prove that no later leader was established by
-//! then. Reads that arrive while a round is under way share the next one.
+//! A linearizable read records the last committed zxid and then waits for a round of pings. If a
+//! quorum responds to pings that were sent after the read arrived, no later leader had been
+//! established by then. Reads that arrive while a round is in flight share the next round.
 
 use super::peers::Stage;
 use super::{Leading, Phase};
@@ -13,23 +14,23 @@ use bytes::Bytes;
 use std::collections::VecDeque;
 use wire::quorum::{PacketKind, put_packet};
 
-/// The reads that are not answered yet, each in the queue of what it waits for, oldest first.
+/// The pending reads, with one queue per wait condition, oldest first.
 /// Invariant: answered <= round.
 #[derive(Clone, Debug, Default, Hash)]
 pub(super) struct Reads {
-    /// Syncs: they wait until this zxid is decided, the last one proposed when they arrived.
+    /// Syncs. Each waits for the commit of this zxid, the last one proposed when the sync arrived.
     proposed: VecDeque<(Context, Zxid)>,
-    /// Linearizable reads: they wait until a quorum has answered this round, and may then run where
-    /// this zxid is applied.
+    /// Linearizable reads. Each waits until a quorum has responded to this round, and can then be
+    /// served by a member that has applied this zxid.
     rounds: VecDeque<(Context, Zxid, u64)>,
     /// The last round of pings that was sent.
     round: u64,
-    /// The last round that a quorum has answered.
+    /// The last round that a quorum has responded to.
     answered: u64,
 }
 
 impl Reads {
-    /// How many syncs wait until what was proposed before them is decided.
+    /// The number of syncs that are waiting for earlier proposals to commit.
     pub(super) fn pending_syncs(&self) -> usize {
         self.proposed.len()
     }
@@ -59,7 +60,7 @@ impl Leading {
         self.reads_on(core, out);
     }
 
-    /// Answers the reads that may run by now, and begins a round of pings if others wait for one.
+    /// Releases the reads that are ready, and starts a round of pings if other reads need one.
     pub(super) fn reads_on(&mut self, core: &Core, out: &mut Vec<Output>) {
         let committed = core.history.committed();
         let reads = &mut self.reads;
@@ -73,14 +74,14 @@ impl Leading {
         }
         self.answer_rounds(core, out);
         let reads = &self.reads;
-        // No read waits for a round that was sent, so the next one can begin.
+        // No read is waiting for a round in flight, so the next round can start.
         if reads.rounds.front().is_some_and(|read| read.2 > reads.round) {
             self.ping(core, out);
             self.answer_rounds(core, out);
         }
     }
 
-    /// Counts the answers to pings; this member answers its own at once.
+    /// Counts the responses to pings. The leader's own response counts immediately.
     fn count_rounds(&mut self, core: &Core) {
         let mut answers = vec![(self.reads.round, core.me)];
         for learner in self.learners.values().filter(|learner| learner.counts()) {
@@ -91,7 +92,7 @@ impl Leading {
         }
     }
 
-    /// Answers the reads whose round a quorum has answered.
+    /// Releases the reads whose round a quorum has responded to.
     fn answer_rounds(&mut self, core: &Core, out: &mut Vec<Output>) {
         self.count_rounds(core);
         let answered = self.reads.answered;
@@ -113,7 +114,7 @@ impl Leading {
         let frame = Bytes::from(frame);
         for (&link, learner) in &mut self.learners {
             if learner.is_forwarded() {
-                // A learner that does not serve yet does not answer.
+                // A learner that is not serving yet does not respond.
                 if learner.stage == Stage::Active {
                     learner.pings.push_back(self.reads.round);
                 }

@@ -3,49 +3,49 @@
 //! ```text
 //! leader's entries           learner's end   choice
 //! (1,7) (1,8) (2,1) (2,2)    (1,8)           DIFF: it gets (2,1) and (2,2)
-//!                            (2,5)           TRUNC to (2,2): (2,3) to (2,5) were never decided
-//!                            (1,9)           SNAP: a cut must not go back over an epoch
+//!                            (2,5)           TRUNC to (2,2): (2,3) to (2,5) were never committed
+//!                            (1,9)           SNAP: a TRUNC must not cross an epoch
 //!                            (1,3)           the log on the disk, or else SNAP
 //! ```
-//! Source: ZooKeeper's `LearnerHandler.syncFollower`, whose rules are kept but where they send
-//! the whole state to a learner that lacks little: see [`choose`].
+//! Source: ZooKeeper's `LearnerHandler.syncFollower`, whose rules apply except where they send a
+//! snapshot to a learner that lacks only a few entries. See [`choose`].
 
 use base::Zxid;
 
-/// How a learner gets the leader's history. `from` counts the leader's entries that the choice was
-/// made with, the first being 0.
+/// How a learner gets the leader's history. `from` is a zero-based index into the entries that were
+/// passed to [`choose`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Plan {
-    /// The learner's history is a beginning of the leader's: it gets the entries from `from` on.
+    /// The learner's history is a prefix of the leader's. It gets the entries starting at `from`.
     Diff {
-        /// The last of them. The learner is told, and needs it for nothing.
+        /// The last of these entries. It is sent to the learner, which does not use it.
         upto: Zxid,
-        /// The first entry that it lacks.
+        /// The first entry that the learner lacks.
         from: usize,
     },
-    /// The learner cuts its log at `to`, then gets the entries from `from` on.
+    /// The learner truncates its log to `to`, then gets the entries starting at `from`.
     Trunc {
         /// The last entry that both have.
         to: Zxid,
-        /// The first entry that it lacks.
+        /// The first entry that the learner lacks.
         from: usize,
     },
-    /// The learner is behind the entries in memory. Perhaps the log on the disk goes back far
-    /// enough.
+    /// The learner is behind the entries in memory. The log on disk may go back far enough.
     ReadLog,
-    /// The learner gets the whole state.
+    /// The learner gets a snapshot.
     Snap,
 }
 
-/// Chooses for a learner whose history ends at `p`. `entries` are the zxids of the leader's entries
-/// that count as decided, without a gap; `before` is the zxid right before them, if it is known;
-/// `last` is the end of the leader's history.
+/// Chooses the plan for a learner whose history ends at `p`. `entries` are the zxids of the
+/// leader's entries that count as committed, without gaps. `before` is the zxid just before them,
+/// if known. `last` is the end of the leader's history.
 ///
-/// Deviations: these learners get a difference, where ZooKeeper sends its whole state.
-/// - One that ends at `before`. So the members of a new ensemble send each other no states.
-/// - One that ends between `before` and the first entry, as if `before` were an entry.
-/// - One that ends at the beginning of an epoch behind all entries. The leader of that epoch was
-///   established, so every later leader has its history, and nothing was decided in that epoch.
+/// Deviations: these learners are synchronized incrementally, where ZooKeeper sends a snapshot.
+/// - A learner that ends at `before`. The members of a new ensemble therefore exchange no
+///   snapshots.
+/// - A learner that ends between `before` and the first entry. `before` is treated as an entry.
+/// - A learner that ends at the start of an epoch after all entries. The leader of that epoch was
+///   established, so every later leader has its history, and nothing was committed in that epoch.
 pub(crate) fn choose(
     p: Zxid,
     before: Option<Zxid>,
@@ -62,7 +62,7 @@ pub(crate) fn choose(
         return Plan::Diff { upto: max, from: 0 };
     }
     if p > max {
-        // A TRUNC names an entry, and where an epoch begins is none.
+        // A TRUNC must name an entry, and the start of an epoch is not an entry.
         return if is_epoch_start(p) {
             Plan::Diff { upto: max, from: count }
         } else {
@@ -83,10 +83,10 @@ pub(crate) fn choose(
         } else if let Some(to) = prefix.filter(|_| at.epoch() == p.epoch()) {
             return Plan::Trunc { to, from: index };
         } else {
-            return Plan::Snap; // a cut must not cross an epoch
+            return Plan::Snap; // a TRUNC must not cross an epoch
         }
     }
-    // Only the beginning of a later epoch is behind `p`, and no entry.
+    // No entry follows `p`, only the start of a later epoch.
     match prefix.filter(|to| to.epoch() == p.epoch() && !is_epoch_start(*to)) {
         _ if is_epoch_start(p) => Plan::Diff { upto: max, from: count },
         Some(to) => Plan::Trunc { to, from: count },

@@ -1,8 +1,8 @@
-//! Synchronization: gives each learner the leader's history. When a quorum has it, the leader is
+//! Synchronization: gives each learner the leader's history. Once a quorum has it, the leader is
 //! established.
 //!
-//! In one step the leader chooses DIFF, TRUNC or SNAP, sends what the learner lacks, and adds the
-//! learner to those that get everything new. So a learner misses nothing, whenever it comes.
+//! In a single step, the leader chooses DIFF, TRUNC or SNAP, sends the missing entries, and starts
+//! forwarding new entries to the learner. A learner therefore misses nothing, whenever it joins.
 //! Source: Junqueira, Reed, Serafini, "Zab", DSN 2011, phase 2.
 
 use super::handshake::read_history_ack;
@@ -17,7 +17,7 @@ use trace::Ensemble as Event;
 use wire::quorum::{Packet, PacketKind, put_packet};
 
 impl Leading {
-    /// Sends a learner what it lacks, if it waits for that.
+    /// Synchronizes a learner, if it is waiting for synchronization.
     pub(super) fn synchronize(&mut self, core: &Core, link: LinkId, out: &mut Vec<Output>) {
         let stage = self.learners.get(&link).map(|learner| learner.stage);
         let Some(Stage::Promised(p)) = stage else { return };
@@ -49,25 +49,25 @@ impl Leading {
         self.learners.get(&link).is_some_and(votes) && !self.is_established()
     }
 
-    /// Whether sending the whole state would make the learner drop entries from its log that may be
-    /// decided. An established leader's state holds all that was decided before.
+    /// Whether a snapshot would make the learner discard log entries that may be committed. This
+    /// cannot happen with an established leader, whose state includes all earlier commits.
     fn voids(&self, core: &Core, p: Zxid) -> bool {
         self.phase != Phase::Broadcast && p > applied(core)
     }
 
-    /// Whether a learner must wait for the state because of that. If other learners make no quorum
-    /// in time, this one is needed, and is sent the state all the same.
+    /// Whether a learner must wait because a snapshot would discard such entries. If the other
+    /// learners do not form a quorum in time, this one is needed, and is sent the snapshot anyway.
     fn must_wait(&self, core: &Core, p: Zxid, plan: Plan) -> bool {
         plan == Plan::Snap && self.voids(core, p) && !self.is_late
     }
 
-    /// Whether an observer must wait because too many learners are being served.
+    /// Whether an observer must wait because too many learners are being synchronized.
     fn waits_its_turn(&self, core: &Core, link: LinkId, plan: Plan) -> bool {
         let observes = self.learners.get(&link).is_some_and(|learner| learner.observes);
         observes && !self.is_early(core, link) && is_full(core, &self.learners, plan)
     }
 
-    /// Serves the learners that had to wait, as far as they need not any more.
+    /// Synchronizes all waiting learners that no longer need to wait.
     pub(super) fn synchronize_all(&mut self, core: &Core, out: &mut Vec<Output>) {
         let links: Vec<LinkId> = self.learners.keys().copied().collect();
         for link in links {
@@ -75,7 +75,7 @@ impl Leading {
         }
     }
 
-    /// The host has read the log for a learner.
+    /// Continues a learner's synchronization after the host has read the log for it.
     pub(crate) fn log_read(
         &mut self,
         core: &Core,
@@ -95,8 +95,8 @@ impl Leading {
         self.send_difference(core, link, (p, plan), log, out);
     }
 
-    /// Sends a learner whose history ends at `p` what it lacks. `log` holds the entries before
-    /// those in memory, if the plan was made with them.
+    /// Sends the missing entries to a learner whose history ends at `p`. `log` holds the entries
+    /// before those in memory, if the plan uses them.
     fn send_difference(
         &mut self,
         core: &Core,
@@ -138,8 +138,8 @@ impl Leading {
         Ok(())
     }
 
-    /// Establishes this leader, once a quorum has its history: all of that is decided, and the
-    /// service becomes primary.
+    /// Establishes this leader once a quorum has its history. The whole history is then committed,
+    /// and the service becomes primary.
     pub(super) fn establish(&mut self, core: &mut Core, out: &mut Vec<Output>) {
         let Phase::Synchronization(own) = self.phase else { return };
         if !core.history.is_durable(own) {
@@ -173,8 +173,8 @@ impl Leading {
         self.synchronize_all(core, out);
     }
 
-    /// The members that may lead by a configuration that takes effect with this epoch, best first.
-    /// All of them have the whole history.
+    /// The candidates for leader under a configuration that takes effect with this epoch, best
+    /// first. All of them have the whole history.
     fn candidates(&self, core: &Core) -> Vec<NodeId> {
         let mut candidates = self.best(core.history.last());
         candidates.extend(self.installed.iter().copied().filter(|node| *node != core.me));
@@ -188,7 +188,7 @@ impl Leading {
     }
 }
 
-/// The learner that a difference is for.
+/// The learner to synchronize.
 pub(crate) struct ForWhom {
     pub(crate) link: LinkId,
     pub(crate) observes: bool,
@@ -196,24 +196,26 @@ pub(crate) struct ForWhom {
     pub(crate) epoch: i64,
 }
 
-/// Whether the `Ack` of `NewLeader` from a member that came as an observer says that all is on its
-/// disk. ZooKeeper's observers acknowledge a difference before they have logged it, but a state or
-/// a cut only when they have stored a snapshot of all that came with it.
+/// Whether, under this plan, the `Ack` of `NewLeader` from a member that connected as an observer
+/// proves that it has everything on disk. ZooKeeper's observers acknowledge a DIFF before logging
+/// it. They acknowledge a SNAP or TRUNC only after storing a snapshot that includes everything sent
+/// with it.
 fn is_safe_for_observers(plan: Plan, count: usize) -> bool {
     match plan {
         Plan::Diff { from, .. } => from >= count,
         Plan::Trunc { .. } | Plan::Snap => true,
-        Plan::ReadLog => false, // what it holds is a difference
+        Plan::ReadLog => false, // reading the log results in a DIFF
     }
 }
 
-/// Chooses DIFF, TRUNC or SNAP for a learner whose history ends at `p`, by the entries in memory.
+/// Chooses DIFF, TRUNC or SNAP for a learner whose history ends at `p`, using the entries in
+/// memory.
 pub(crate) fn choose_in_memory(core: &Core, p: Zxid, (last, decided): (Zxid, usize)) -> Plan {
     let places = core.history.entries().range(..decided).map(|entry| entry.at);
     choose(p, Some(core.history.before()), places, last)
 }
 
-/// Chooses by the log as well. Returns, too, those entries of the log that come before the ones in
+/// Chooses a plan using the log on disk as well. Also returns the log entries that precede those in
 /// memory.
 pub(crate) fn choose_with_log<'l>(
     core: &Core,
@@ -224,8 +226,9 @@ pub(crate) fn choose_with_log<'l>(
     let recent = core.history.entries().range(..decided);
     let first = recent.clone().next().map(|entry| entry.at);
     let min = first.unwrap_or(last);
-    // There is no gap if the log holds the first entry in memory, or the last one before it. If
-    // none is in memory, as after a start from a state alone, the log must hold everything.
+    // There is no gap if the log holds the first entry in memory, or the entry just before it. If
+    // no entries are in memory, as after a start from a snapshot alone, the log must hold
+    // everything.
     let holds = |(at, _): &(Zxid, Item)| *at >= min || *at == core.history.before();
     let joins = log.iter().any(holds);
     let is_before = |at: Zxid| first.map_or(at <= last, |first| at < first);
@@ -239,9 +242,9 @@ pub(crate) fn choose_with_log<'l>(
     (choose(p, None, places.iter().copied(), last), log)
 }
 
-/// The packets that a learner is sent by this plan, up to NEWLEADER. If that is the whole state, it
-/// is sent here, and only what follows it is returned. `log` holds the entries before those in
-/// memory, if the plan was made with them.
+/// Encodes the packets that this plan sends to a learner, up to NEWLEADER. A snapshot is sent
+/// directly, and only the packets after it are returned. `log` holds the entries before those in
+/// memory, if the plan uses them.
 pub(crate) fn put_difference(
     core: &Core,
     to: ForWhom,
@@ -261,8 +264,9 @@ pub(crate) fn put_difference(
             from
         }
         Plan::Snap | Plan::ReadLog => {
-            // The state holds what is decided and durable here; the rest follows it. Its zxid must
-            // be that of an entry: other members could not compare the beginning of an epoch.
+            // The snapshot includes the entries that are committed and locally durable; the rest
+            // are sent after it. Its zxid must be that of an entry, because other members could not
+            // compare the start of an epoch.
             let at = last.min(applied(core)).min(core.history.last_entry());
             put_packet(&mut frame, PacketKind::Snap, at.0, None);
             let frame = std::mem::take(&mut frame).into();
@@ -289,13 +293,14 @@ pub(crate) fn put_difference(
     frame
 }
 
-/// As [`decided`], for a member whose leader is established.
+/// Like [`decided`], for a member whose leader is established.
 pub(crate) fn decided_by_quorum(core: &Core) -> (Zxid, usize) {
     decided(core, Phase::Broadcast)
 }
 
-/// Up to where learners are sent the history with commits, and how many of the entries in memory
-/// that is. Before the leader is established it is the whole history, which its quorum will decide.
+/// The zxid up to which the history is sent to learners as committed, and the number of in-memory
+/// entries up to it. Before the leader is established, this is the whole history, which its quorum
+/// will commit.
 fn decided(core: &Core, phase: Phase) -> (Zxid, usize) {
     let entries = core.history.entries();
     if phase == Phase::Broadcast {
@@ -306,7 +311,8 @@ fn decided(core: &Core, phase: Phase) -> (Zxid, usize) {
     }
 }
 
-/// Up to where the service has applied the history for certain: delivered, and durable.
+/// The zxid up to which the service has certainly applied the history, because it is both delivered
+/// and durable.
 fn applied(core: &Core) -> Zxid {
     core.history.committed().min(core.history.synced())
 }

@@ -1,5 +1,4 @@
-//! A learner that serves clients: takes each proposal, acknowledges it, and applies it when it is
-//! decided.
+//! A learner that serves clients: it logs and acknowledges each proposal, and applies it on commit.
 
 use super::{Learning, Lost, activation, data_of, is_observer};
 use crate::core::Core;
@@ -45,7 +44,7 @@ impl Learning {
                 out.push(Output::HeartbeatDue { link: self.link });
                 Ok(())
             }
-            // Only Quorate's leaders send a REQUEST: it answers a linearizable read.
+            // Only Quorate's leaders send a REQUEST, as the response to a linearizable read.
             PacketKind::Revalidate | PacketKind::Sync | PacketKind::Request => {
                 if let Some(observers) = &mut self.observers
                     && observers.answered(frame, packet, out)
@@ -55,7 +54,7 @@ impl Learning {
                 out.push(Output::Answered { letter: frame.clone() });
                 Ok(())
             }
-            // No leader sends these to a learner that serves.
+            // A leader never sends these to an active learner.
             PacketKind::Ack
             | PacketKind::NewLeader
             | PacketKind::FollowerInfo
@@ -69,8 +68,8 @@ impl Learning {
         }
     }
 
-    /// A configuration takes effect. The role ends if another member leads by it, or if this
-    /// member's own part in it has changed.
+    /// Activates a configuration. The role ends if the configuration designates another leader or
+    /// changes this member's own role.
     fn activate(
         &mut self,
         core: &mut Core,
@@ -87,8 +86,7 @@ impl Learning {
         Err(format!("by the new configuration {designated} leads, or this member's place changed"))
     }
 
-    /// The next entry is decided. `designated` is the member that leads from now on, if the entry
-    /// changes the configuration.
+    /// Commits the next entry. If it is a reconfiguration, `designated` is the leader from now on.
     fn commit(
         &mut self,
         core: &mut Core,
@@ -112,7 +110,7 @@ impl Learning {
         Ok(())
     }
 
-    /// Entries became durable: acknowledges those that the `Ack` of NEWLEADER did not cover.
+    /// Acknowledges the newly durable entries that the `Ack` of NEWLEADER did not cover.
     pub(crate) fn durable(&mut self, core: &Core, entries: &[Zxid], out: &mut Vec<Output>) {
         if !self.is_active() || is_observer(core) {
             return;

@@ -1,6 +1,6 @@
-//! How a learner joins: from the leader's epoch to the leader's history.
+//! How a learner joins: it promises the leader's epoch, then adopts the leader's history.
 //!
-//! [`wire::quorum::PacketKind`] shows the packets in their order.
+//! [`wire::quorum::PacketKind`] shows the sequence of packets.
 
 use super::master::ObserverMaster;
 use super::{Learning, Lost, Stage, activation, data_of, is_observer};
@@ -13,8 +13,8 @@ use trace::{Ensemble as Event, SyncMethod};
 use wire::quorum::{Packet, PacketKind, encode_epoch_ack, put_packet};
 
 impl Learning {
-    /// LEADERINFO: promises the epoch and answers ACKEPOCH, unless this member has promised a later
-    /// one.
+    /// Handles LEADERINFO: promises the epoch and responds with ACKEPOCH, unless this member has
+    /// promised a later epoch.
     pub(super) fn leader_info(
         &mut self,
         core: &mut Core,
@@ -41,9 +41,10 @@ impl Learning {
             core.promise(epoch, out);
             Some(current).filter(|_| !core.has_abstained)
         } else {
-            None // it promised this epoch before, perhaps to another leader: that counts only once
+            None // already promised, perhaps to another leader; a promise counts only once
         };
-        // After a lost disk, a state from an earlier trial to join may lack what came behind it.
+        // After a lost disk, a snapshot from an earlier attempt to join may lack the entries that
+        // followed it.
         core.wants_snapshot |= core.is_lost;
         let last = match (core.is_lost, core.wants_snapshot) {
             (true, _) => NOT_INITIALISED,
@@ -58,7 +59,7 @@ impl Learning {
         Ok(())
     }
 
-    /// DIFF, TRUNC or SNAP: how the leader makes the histories equal.
+    /// Handles DIFF, TRUNC or SNAP, the leader's choice of synchronization method.
     pub(super) fn sync_choice(
         &mut self,
         core: &mut Core,
@@ -125,7 +126,7 @@ impl Learning {
         Ok(())
     }
 
-    /// The service's state has gone back to where the log was cut.
+    /// Continues after the service's state has been rolled back to the truncation point.
     pub(crate) fn reset_done(
         &mut self,
         core: &mut Core,
@@ -142,7 +143,7 @@ impl Learning {
         self.go_on(core, now, out)
     }
 
-    /// The leader's state is installed, and durable.
+    /// Continues after the leader's snapshot has been installed and is durable.
     pub(crate) fn snapshot_installed(
         &mut self,
         core: &mut Core,
@@ -161,7 +162,8 @@ impl Learning {
         self.go_on(core, now, out)
     }
 
-    /// State and history agree again: handles what came meanwhile, or ends if the connection broke.
+    /// Resumes once state and history agree again: handles the buffered packets, or ends the role
+    /// if the connection was lost.
     fn go_on(&mut self, core: &mut Core, now: Time, out: &mut Vec<Output>) -> Result<(), Lost> {
         self.stage = Stage::Syncing;
         self.heard = now;
@@ -171,14 +173,14 @@ impl Learning {
         self.read_on(core, out)
     }
 
-    /// The whole state has come, and is being written to the disk.
+    /// Notes that the snapshot has arrived and is being written to disk.
     pub(crate) fn snapshot_received(&mut self, link: LinkId) {
         if self.stage == Stage::Fetching && self.link == link {
             self.stage = Stage::Storing;
         }
     }
 
-    /// What came was no state, or it could not be stored.
+    /// Handles a snapshot that was invalid or could not be stored.
     pub(crate) fn snapshot_refused(
         &mut self,
         link: LinkId,
@@ -189,13 +191,13 @@ impl Learning {
             return Ok(());
         }
         if self.stage == Stage::Storing {
-            // The tree in memory is the leader's already, and that on the disk is not.
+            // The tree in memory is already the leader's, but the tree on disk is not.
             out.push(Output::Fatal { reason: format!("the leader's state: {reason}") });
         }
         Err(format!("its state could not be taken: {reason}"))
     }
 
-    /// The service's state cannot go back. The next leader must send its own.
+    /// Handles a failed rollback of the service's state. The next leader must send a snapshot.
     pub(crate) fn reset_failed(&mut self, core: &mut Core, reason: &str) -> Result<(), Lost> {
         if self.stage != Stage::Resetting {
             return Ok(());
@@ -204,8 +206,9 @@ impl Learning {
         Err(format!("the state cannot go back: {reason}; the whole state is to be fetched"))
     }
 
-    /// A packet between DIFF, TRUNC or SNAP and UPTODATE. Proposals wait in the queue: until
-    /// NEWLEADER they are part of the history that is acknowledged with it, then of the new epoch.
+    /// Handles a packet between DIFF, TRUNC or SNAP and UPTODATE. Proposals are queued. Those
+    /// before NEWLEADER belong to the history that its ACK covers; later ones belong to the new
+    /// epoch.
     pub(super) fn syncing(
         &mut self,
         core: &mut Core,
@@ -258,8 +261,8 @@ impl Learning {
         }
     }
 
-    /// NEWLEADER: the history is complete. It is written first, then the epoch, and the `Ack` waits
-    /// for both.
+    /// Handles NEWLEADER, which completes the history. The history is written first, then the
+    /// epoch, and the `Ack` waits for both.
     fn new_leader(
         &mut self,
         core: &mut Core,
@@ -299,20 +302,21 @@ impl Learning {
         self.send(frame, after, out);
     }
 
-    /// UPTODATE: the leader is established, so all of its history is decided.
+    /// Handles UPTODATE: the leader is established, so its whole history is committed.
     ///
-    /// A state that was sent may hold some of the entries that were decided meanwhile, and not
-    /// others. So this member applies all of them before it serves clients. Deviation: ZooKeeper
-    /// serves first, and can show such a mixture.
+    /// A snapshot is fuzzy: it may include some of the entries committed during the transfer, but
+    /// not others. This member therefore applies all of them before it serves clients. Deviation:
+    /// ZooKeeper serves first, and can expose such a mixed state.
     fn up_to_date(&mut self, core: &mut Core, out: &mut Vec<Output>) {
         self.stage = Stage::Active;
         let observes = is_observer(core); // the new configuration may change that
         core.setbacks = 0;
         core.elected.epoch = self.epoch;
-        // One that the leader has only proposed takes effect with its decision. Deviation:
-        // ZooKeeper takes it at once, and tells others that it is in force.
+        // A configuration that the leader has only proposed takes effect when it is committed.
+        // Deviation: ZooKeeper activates it immediately, and reports it to others as committed.
         let decided = core.history.last().max(epoch_start(self.epoch));
-        // NEWLEADER names only the latest one, so the one in force may have to come from the history.
+        // NEWLEADER carries only the latest configuration, so the committed one may have to be
+        // taken from the history.
         if let Some(membership) = core.latest_decided(self.configuration.take(), decided) {
             core.activate(membership, out);
         }

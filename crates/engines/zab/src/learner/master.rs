@@ -1,11 +1,13 @@
-//! A follower that serves observers, so that the leader need not.
+//! The observer master: a follower that serves observers, to take load off the leader.
 //!
-//! It sends them its own history and then each entry when it is decided (INFORM). What they ask the
-//! leader goes through it, and so do the answers. Invariants: an observer gets only what is
-//! decided, in order and without a gap. An observer that has more than this follower waits until it
-//! has that, too, and never cuts its log. Source: ZooKeeper's `ObserverMaster`, `LearnerHandler`
-//! and `Follower`. Deviation: what an observer lacks comes from the history, in one step; there is
-//! no queue beside it.
+//! It sends the observers its own history, and then each entry on commit (INFORM). It relays their
+//! requests to the leader, and the responses back.
+//!
+//! Invariants: an observer receives only committed entries, in order and without gaps. An observer
+//! that is ahead of this follower waits for the follower to catch up, and never truncates its log.
+//!
+//! Source: ZooKeeper's `ObserverMaster`, `LearnerHandler` and `Follower`. Deviation: an observer's
+//! missing entries are sent from the history in one step, without a separate queue.
 
 mod join;
 mod relay;
@@ -23,7 +25,7 @@ use std::time::Duration;
 use trace::Ensemble as Event;
 use wire::quorum::{PacketKind, packet_len, put_packet};
 
-/// A follower's port for observers, and its connections there.
+/// A follower's observer port and the connections on it.
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct ObserverMaster {
     /// The leader's epoch.
@@ -31,19 +33,19 @@ pub(crate) struct ObserverMaster {
     /// The connection to the leader.
     leader: LinkId,
     pub(crate) observers: Learners,
-    /// When observers are pinged next, twice in a tick.
+    /// When to ping the observers next. Pings are sent twice per tick.
     tick_at: Time,
     /// The next attempt to open the port, if the last one failed.
     listen_at: Option<Time>,
-    /// Questions of observers that were passed on to the leader and are not answered yet.
+    /// Requests that were relayed to the leader and await a response.
     asked: Asked,
-    /// The sessions that observers have heard of since the last answer to a ping of the leader,
-    /// each with its time-out in ms.
+    /// The sessions that have been active on observers since the last response to a leader's ping,
+    /// each with its timeout in ms.
     touched: BTreeMap<i64, i32>,
 }
 
 impl ObserverMaster {
-    /// Opens the port for observers, if this member is to have one.
+    /// Opens the observer port, if one is configured.
     pub(super) fn begin(
         core: &Core,
         (epoch, leader): (i64, LinkId),
@@ -72,7 +74,7 @@ impl ObserverMaster {
         }
     }
 
-    /// The port could not be opened: it is tried again.
+    /// Handles a failure to open the port by scheduling a retry.
     pub(crate) fn listen_failed(&mut self, reason: String, now: Time, out: &mut Vec<Output>) {
         tell(Event::ListenFailed { port: "observer master", reason }, out);
         self.listen_at = Some(now + LISTEN_RETRY);
@@ -103,7 +105,7 @@ impl ObserverMaster {
         self.observers.insert(link, Learner::new(now));
     }
 
-    /// An observer's connection is gone.
+    /// Handles the loss of an observer's connection.
     pub(crate) fn link_down(&mut self, link: LinkId, reason: String, out: &mut Vec<Output>) {
         let Some(observer) = self.observers.remove(&link) else { return };
         let event = if observer.stage == Stage::Nameless {
@@ -122,7 +124,7 @@ impl ObserverMaster {
         }
     }
 
-    /// Bytes came from an observer.
+    /// Handles bytes received from an observer.
     pub(crate) fn received(
         &mut self,
         core: &Core,
@@ -152,7 +154,7 @@ impl ObserverMaster {
         self.listen_at.map_or(self.tick_at, |listen| self.tick_at.min(listen))
     }
 
-    /// Time has passed.
+    /// Handles an expired deadline.
     pub(super) fn expired(&mut self, core: &Core, now: Time, out: &mut Vec<Output>) {
         if self.listen_at.is_some_and(|at| at <= now) {
             self.listen(core, out);
@@ -195,5 +197,5 @@ impl ObserverMaster {
     }
 }
 
-/// The most connections on the port for observers.
+/// The maximum number of connections on the observer port.
 const OBSERVERS_MAX: usize = 1024;

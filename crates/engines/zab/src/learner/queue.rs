@@ -1,7 +1,7 @@
-//! Proposals that came during synchronization and are not in the log yet.
+//! Proposals received during synchronization that are not in the log yet.
 //!
-//! Invariant: they follow each other without a gap, and the first `decided` of them are decided,
-//! since commits come in the order of the proposals.
+//! Invariant: the proposals have no gaps, and the first `decided` of them are committed, because
+//! commits arrive in proposal order.
 
 use super::Lost;
 use crate::history::follows;
@@ -34,7 +34,7 @@ impl Queue {
         Ok(())
     }
 
-    /// The next undecided proposal is decided: it must be the one at `at`.
+    /// Marks the next uncommitted proposal as committed. Its zxid must be `at`.
     pub(super) fn decide(&mut self, at: Zxid) -> Result<(), Lost> {
         match self.items.get(self.decided) {
             Some((next, _)) if *next == at => {
@@ -46,13 +46,13 @@ impl Queue {
         }
     }
 
-    /// Takes out the oldest proposal, if it is decided.
+    /// Removes the oldest proposal, if it is committed.
     pub(super) fn pop_decided(&mut self) -> Option<(Zxid, Item)> {
         self.decided = self.decided.checked_sub(1)?;
         self.items.pop_front()
     }
 
-    /// Takes out the oldest proposal, when no decided ones are left.
+    /// Removes the oldest proposal. No committed proposals may be left.
     pub(super) fn pop(&mut self) -> Option<(Zxid, Item)> {
         debug_assert!(self.decided == 0, "decided ones come first");
         self.items.pop_front()

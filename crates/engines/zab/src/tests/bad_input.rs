@@ -1,4 +1,4 @@
-//! What peers should not say: their link is closed with one event, and nobody else notices.
+//! Invalid input from a peer: its link is closed with one event, and other members are unaffected.
 
 use super::room::{Room, ensemble_text, packet};
 use super::{at, ms, z};
@@ -8,7 +8,7 @@ use jute::Encode;
 use wire::quorum::PeerState;
 use wire::quorum::{LearnerInfo, PacketKind};
 
-/// Members 2 and 3 serve; the test plays 1.
+/// Members 2 and 3 are serving. The test scripts member 1.
 fn serving() -> Room {
     let mut room = Room::empty(&ensemble_text(3, 0));
     room.play(1);
@@ -18,7 +18,8 @@ fn serving() -> Room {
     room
 }
 
-/// The link is closed for this reason, told once, and the others serve on.
+/// Asserts that the link was closed, that this reason was reported once, and that the other members
+/// keep serving.
 fn refused(room: &mut Room, link: LinkId, reason: &str) {
     assert!(!room.connected(1, link), "the link is closed: {reason}");
     let told: Vec<String> = room.refusals(3).into_iter().chain(room.lost(3)).collect();
@@ -101,7 +102,7 @@ fn another_acknowledgement_than_that_of_newleader() {
     }
 }
 
-/// Member 1, played, serves under 3.
+/// Joins the scripted member 1 as a follower of 3.
 fn follower(room: &mut Room) -> LinkId {
     let link = room.learner(1, 3, PacketKind::FollowerInfo);
     room.promised_before(1, link, z(1, 1));
@@ -180,7 +181,7 @@ fn election_messages_of_bad_lengths_and_unreadable_ones() {
     assert_eq!(room.refusals(2).len(), 1, "{:?}", room.refusals(2));
 }
 
-/// A real member 1 that serves under peer 3.
+/// A real member 1 that follows the scripted leader 3.
 fn under_peer() -> (Room, LinkId) {
     let mut room = Room::empty(&ensemble_text(3, 0));
     room.play(2);

@@ -1,4 +1,4 @@
-//! The engine at its simplest.
+//! Basic operation of the engine.
 
 use super::room::Room;
 

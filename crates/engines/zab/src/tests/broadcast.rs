@@ -1,4 +1,4 @@
-//! Broadcast, and what failures do to it.
+//! The broadcast phase, with and without failures.
 
 use super::room::{Room, ensemble_text};
 use super::{at, ms, z};
@@ -29,7 +29,8 @@ fn scenario_49_of_a_pipeline_the_survivors_keep_a_prefix() {
     }
 }
 
-/// Zab's counter-example for Paxos: P1 has A and B under way, of which B would be kept and A not.
+/// The Zab paper's counterexample for Paxos: P1 has A and B in flight, and Paxos could keep B but
+/// lose A.
 #[test]
 fn scenario_50_no_later_entry_of_a_primary_is_kept_without_the_earlier_one() {
     let mut room = Room::of(3);
@@ -77,7 +78,7 @@ fn scenario_53_what_an_older_connection_brings_is_ignored() {
     room.elect();
     room.hold(3, 1, QUORUM);
     room.propose(3, &["a"]);
-    room.part(1, 3); // what was on the way is lost
+    room.part(1, 3); // messages in flight are lost
     room.heal();
     room.elect();
     room.propose(3, &["b"]);
@@ -112,7 +113,8 @@ fn scenario_54_a_leader_that_hears_nobody_steps_down_within_the_limit() {
     assert_eq!(room.status(3).role, PeerState::Looking, "syncLimit is 10 s");
 }
 
-/// It becomes leader when its own disk is ready: the follower that made it so has gone by then.
+/// The leader is established once its own disk is ready. By then, the follower that completed its
+/// quorum has crashed.
 #[test]
 fn scenario_54_a_leader_that_lost_its_quorum_before_it_was_established_steps_down() {
     let mut room = Room::empty(&ensemble_text(3, 0));

@@ -12,7 +12,7 @@ enum Way {
     Snap,
 }
 
-/// Members 2 and 3 serve "a", "b", "c"; 1 is behind, or has something else.
+/// Members 2 and 3 have "a", "b" and "c". Member 1 is behind or has diverged.
 fn ensemble(way: Way) -> Room {
     let mut room = Room::empty(&ensemble_text(3, 0));
     let all = [(z(1, 1), "a"), (z(1, 2), "b"), (z(1, 3), "c"), (z(1, 4), "void")];
@@ -32,8 +32,8 @@ fn ensemble(way: Way) -> Room {
     room
 }
 
-/// 2 has lost its disk and is back, and 1 has promised 3 to follow: nothing more reaches its disk,
-/// and `hold` keeps back what 2 is to get.
+/// Member 2 has lost its disk and restarted. Member 1 has promised the epoch of 3, and nothing
+/// further reaches its disk. `hold` delays the synchronization of 2.
 fn after_a_loss(hold: impl FnOnce(&mut Room)) -> Room {
     let mut room = ensemble(Way::Diff);
     room.lose_disk(2);
@@ -47,13 +47,14 @@ fn after_a_loss(hold: impl FnOnce(&mut Room)) -> Room {
     room
 }
 
-/// 1 and 2 are a quorum if 2 `has_all` again, and 1 stands in no new epoch otherwise.
+/// Asserts that 1 and 2 form a quorum only if 2 `has_all` entries again. Otherwise 1 must not have
+/// entered a new epoch.
 fn are_a_quorum(room: &Room, has_all: bool, after: usize) {
     assert_eq!(room.leader(), has_all.then_some(2), "after {after} steps");
     assert_eq!(room.epochs(1).1 > 1, has_all, "after {after} steps");
 }
 
-/// 3 comes back, and all have what was acknowledged before.
+/// Restarts 3 and asserts that all members have every acknowledged entry.
 fn nothing_is_lost(mut room: Room) {
     room.heal();
     room.restart(3);
@@ -63,8 +64,8 @@ fn nothing_is_lost(mut room: Room) {
     room.all_have(&["a", "b", "c", "d", "e"]);
 }
 
-/// Its promises and what it acknowledged are known to nobody: 1, which never had it, and 2, which
-/// has forgotten it, must not be a quorum before 2 has all of it again.
+/// The promises and acknowledgements of 2 are lost with its disk. Member 1, which never had those
+/// entries, must not form a quorum with 2 until 2 has recovered all of them.
 #[test]
 fn who_lost_its_disk_votes_when_it_stands_in_an_epoch_and_not_when_it_has_a_state() {
     let mut came_back = [false, false];
@@ -141,7 +142,7 @@ fn scenario_39_a_joiner_may_crash_after_each_of_its_durable_steps() {
 
 #[test]
 fn scenario_40_a_leader_may_crash_while_it_synchronizes() {
-    // How many packets of the learners arrive before: FOLLOWERINFO, ACKEPOCH, ACK, ACK.
+    // The number of learner packets that arrive before the crash: FOLLOWERINFO, ACKEPOCH, ACK, ACK.
     for packets in 0..5 {
         for reached in [1, 2] {
             let mut room = Room::empty(&ensemble_text(3, 0));

@@ -1,4 +1,5 @@
-//! Defects that the reference had, each by its number in the reference's tracker.
+//! Regression tests for ZooKeeper bugs, named by their number in ZooKeeper's issue tracker. The
+//! comment on each test describes the bug.
 
 use super::room::{Room, ensemble_text, item, packet};
 use super::{at, ms, z};
@@ -7,7 +8,8 @@ use broadcast::Input;
 use trace::SyncMethod;
 use wire::quorum::PacketKind;
 
-/// The memory kept across an election hid what was logged and not applied.
+/// The in-memory state that was kept across an election hid entries that were logged but not
+/// applied.
 #[test]
 fn scenario_43_zk_2845_what_is_logged_and_not_decided_is_not_hidden() {
     let mut room = Room::of(3);
@@ -45,7 +47,7 @@ fn scenario_44_zk_1154_a_zxid_in_range_is_looked_up() {
     room.all_have(&["a", "b", "c"]);
 }
 
-/// NEWLEADER was acknowledged before the difference was on the disk.
+/// NEWLEADER was acknowledged before the DIFF was on disk.
 #[test]
 fn scenario_45_zk_3911_newleader_is_acknowledged_when_the_history_is_durable() {
     let mut room = Room::empty(&ensemble_text(3, 0));
@@ -57,7 +59,7 @@ fn scenario_45_zk_3911_newleader_is_acknowledged_when_the_history_is_durable() {
     room.run(ms(500));
     room.sync_disk(1, 1); // the promise
     assert_eq!(room.leader(), None, "nobody serves what one disk has");
-    room.sync_disk(1, 1); // the entry, and not the epoch
+    room.sync_disk(1, 1); // the entry, but not the epoch
     assert_eq!(room.leader(), None);
     room.sync_disk(1, 1);
     assert_eq!(room.leader(), Some(3));
@@ -117,7 +119,7 @@ fn scenario_47_zk_4646_zk_4785_an_acknowledgement_waits_for_the_sync_itself() {
     assert_eq!(room.epochs(1), (2, 1));
 }
 
-/// The acknowledgement of a proposal overtook that of NEWLEADER: all followers looped.
+/// The ACK of a proposal overtook the ACK of NEWLEADER, so all followers kept rejoining.
 #[test]
 fn zk_4685_joining_under_load_succeeds() {
     let mut room = Room::of(3);
@@ -143,20 +145,20 @@ fn zk_4394_a_commit_behind_newleader_finds_its_proposal() {
     room.elect();
     room.crash(1);
     room.hold_disk(2);
-    room.propose(3, &["a"]); // not decided: 3 has it alone
+    room.propose(3, &["a"]); // uncommitted: only 3 has it
     room.hold(1, 3, QUORUM);
     room.restart(1);
     for _ in 0..2 {
         room.run(ms(50));
         room.release_some(1, 3, 1);
     }
-    room.release_disk(2); // decided, while 1 is between NEWLEADER and UPTODATE
+    room.release_disk(2); // committed while 1 is between NEWLEADER and UPTODATE
     room.heal();
     room.elect();
     room.all_have(&["a"]);
 }
 
-/// What was synchronized was not applied when the follower began to serve.
+/// The synchronized entries were not yet applied when the follower began to serve.
 #[test]
 fn zk_3023_a_follower_serves_all_that_it_was_synchronized_to() {
     let mut room = Room::of(3);
@@ -169,7 +171,7 @@ fn zk_3023_a_follower_serves_all_that_it_was_synchronized_to() {
     assert_eq!(room.state(1), ["a", "b"]);
 }
 
-/// A state that was in memory only counted as history.
+/// A snapshot that existed only in memory counted as history.
 #[test]
 fn scenario_42_zk_3642_a_state_counts_when_it_is_on_the_disk() {
     let mut room = Room::empty(&ensemble_text(3, 0));
@@ -181,7 +183,7 @@ fn scenario_42_zk_3642_a_state_counts_when_it_is_on_the_disk() {
     room.restart(1);
     room.hold_disk(1);
     room.run(ms(100));
-    room.sync_disk(1, 1); // the promise; the state is in place, and not on the disk
+    room.sync_disk(1, 1); // the promise; the snapshot is in memory, but not on disk
     room.run(ms(100));
     room.crash(3);
     room.run(ms(1_000));
@@ -196,7 +198,7 @@ fn scenario_42_zk_3642_a_state_counts_when_it_is_on_the_disk() {
     room.all_have(&["a", "b"]);
 }
 
-/// NEWLEADER was queued before what was proposed while the state was sent.
+/// NEWLEADER was queued before the proposals that were made during a snapshot transfer.
 #[test]
 fn zk_3104_what_is_proposed_while_a_state_is_sent_is_not_missed() {
     let mut room = Room::empty(&ensemble_text(3, 0));
@@ -219,7 +221,7 @@ fn zk_3104_what_is_proposed_while_a_state_is_sent_is_not_missed() {
     room.all_have(&["a", "b", "c"]);
 }
 
-/// A follower's ring of entries had a hole, which it served when it led.
+/// A follower's cache of recent entries had a gap, which it passed on when it became leader.
 #[test]
 fn scenario_48_zk_4925_who_was_given_a_state_serves_no_hole() {
     let mut room = Room::of(3);
@@ -232,7 +234,7 @@ fn scenario_48_zk_4925_who_was_given_a_state_serves_no_hole() {
     room.setup.limits.force_snapshot = true;
     room.crash(3);
     room.restart(3);
-    room.restart(2); // gets the state
+    room.restart(2); // receives a snapshot
     assert_eq!(room.elect(), 3);
     room.setup.limits.force_snapshot = false;
     room.propose(3, &["c"]);
@@ -242,7 +244,7 @@ fn scenario_48_zk_4925_who_was_given_a_state_serves_no_hole() {
     room.all_have(&["a", "b", "c"]);
 }
 
-/// A leader's difference has a hole: it must not get into a follower's log.
+/// A leader's DIFF has a gap, which must not reach the follower's log.
 #[test]
 fn zk_4925_a_follower_takes_no_difference_with_a_hole() {
     let mut room = Room::empty(&ensemble_text(3, 0));
@@ -259,13 +261,13 @@ fn zk_4925_a_follower_takes_no_difference_with_a_hole() {
     assert_eq!(room.on_disk(1), ["a"]);
 }
 
-/// The difference from the log skipped a gap.
+/// A DIFF that was read from the log skipped over a gap.
 #[test]
 fn scenario_31_zk_2846_zk_2418_a_log_with_a_gap_is_not_served() {
     let gaps: [&[(i64, &str)]; 3] = [
         &[(1, "a"), (2, "b"), (3, "c")], // ends before the entries in memory
-        &[(1, "a"), (3, "c"), (4, "d"), (5, "e")], // within
-        &[(3, "c"), (4, "d"), (5, "e")], // at its beginning
+        &[(1, "a"), (3, "c"), (4, "d"), (5, "e")], // a gap in the middle
+        &[(3, "c"), (4, "d"), (5, "e")], // a gap at the start
     ];
     for log in gaps {
         let mut room = Room::empty(&ensemble_text(3, 0));
@@ -302,7 +304,7 @@ fn zk_3526_zk_4352_who_is_behind_the_entries_in_memory_is_not_in_their_range() {
     room.all_have(&["a", "b", "c"]);
 }
 
-/// A crash at each step of writing the epochs: the vote is what the disk says.
+/// Crashes after each step of writing the epochs. The vote must match the epochs on disk.
 #[test]
 fn zk_4269_zk_1653_zk_335_zk_582_epochs_are_what_the_disk_says() {
     for records in 0..3 {
@@ -334,7 +336,7 @@ fn zk_4269_zk_1653_zk_335_zk_582_epochs_are_what_the_disk_says() {
     }
 }
 
-/// A member that has no state to vote with does not claim one.
+/// A member without a usable state must not vote as if it had one.
 #[test]
 fn zk_2678_a_member_that_needs_a_state_has_no_vote() {
     let mut room = Room::empty(&ensemble_text(3, 0));

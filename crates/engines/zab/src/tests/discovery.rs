@@ -69,8 +69,8 @@ fn scenario_14_a_leader_whose_voter_follows_another_looks_again() {
     assert_eq!(room.marks(3).accepted_epoch, 0, "and no epoch was used up");
 }
 
-/// The member that is elected may wait for a better vote as long as that, and so may its voters.
-/// Seed 38433 of the simulator's engines.
+/// The elected member may still be waiting for a better vote, and so may its voters, so the timeout
+/// must include that wait. Found by seed 38433 of the engine simulation.
 #[test]
 fn who_decided_waits_for_those_who_still_wait_for_a_better_vote() {
     let mut room = led_by_3();
@@ -183,7 +183,7 @@ fn scenario_19_a_leader_that_comes_back_takes_a_larger_epoch() {
     assert_eq!(room.epochs(3), (2, 2));
 }
 
-/// Two real members, 4 and 5, which both lead: peers 1 to 3 voted for both.
+/// Two real members, 4 and 5, that both lead because the scripted peers voted for both.
 fn two_leaders() -> Room {
     let mut room = Room::empty(&ensemble_text(5, 0));
     (1..=3).for_each(|id| room.play(id));
@@ -246,7 +246,7 @@ fn scenario_22_a_late_follower_does_not_change_the_epoch() {
     assert_eq!([1, 2, 3].map(|id| room.epochs(id)), [(5, 5); 3]);
 }
 
-/// A member that one of two played voters has elected, and that nobody follows.
+/// A leader without followers, elected by one of two scripted voters.
 fn followed_by_nobody(wait: Option<u64>) -> (Room, [broadcast::LinkId; 2]) {
     let mut room = Room::empty(&ensemble_text(3, 0));
     room.setup.limits.disloyal_wait = wait.map(ms);

@@ -1,4 +1,4 @@
-//! Elections: votes, rounds, and who is believed.
+//! Elections: votes, rounds, and which notifications are trusted.
 
 use super::room::{Room, ensemble_text};
 use super::{ms, z};
@@ -6,10 +6,10 @@ use crate::ELECTION;
 use wire::quorum::PeerState;
 use wire::quorum::ServerState::{Following, Leading, Looking};
 
-/// The shortest pause between a member's words.
+/// The minimum interval between retransmissions of a vote.
 const NOTIFY_MIN: std::time::Duration = ms(200);
 
-/// A real member among peers that the test plays.
+/// A real member among scripted peers.
 fn alone(id: u64, size: u64) -> Room {
     let mut room = Room::empty(&ensemble_text(size, 0));
     (1..=size).filter(|other| *other != id).for_each(|other| room.play(other));
@@ -165,7 +165,7 @@ fn scenario_13_a_better_vote_may_come_while_the_election_settles() {
     assert_eq!((status.role, status.leader), (PeerState::Following, Some(base::NodeId(3))));
 }
 
-/// A real observer 3 among participants 1 and 2 that the test plays, and its links to them.
+/// A real observer 3 among the scripted participants 1 and 2, and its links to them.
 fn observing() -> (Room, [broadcast::LinkId; 2]) {
     let mut room = Room::empty(&ensemble_text(2, 1));
     [1, 2].into_iter().for_each(|id| room.play(id));
@@ -210,7 +210,7 @@ fn who_has_no_vote_is_not_dragged_to_and_fro_by_voters_that_do_not_hear_each_oth
     assert_eq!(room.votes(2, two).last(), Some(&(Looking, 2, 5)), "1 looks no more");
 }
 
-/// Each hears from the other where it was.
+/// Each member receives the round that the other one was in before.
 #[test]
 fn two_without_a_vote_do_not_follow_each_other_to_and_fro() {
     let mut room = Room::empty(&ensemble_text(5, 0));
@@ -235,7 +235,7 @@ fn two_without_a_vote_do_not_follow_each_other_to_and_fro() {
     assert_eq!([1, 2].map(|id| room.marks(id).round), [17, 17]);
 }
 
-/// Each takes the other's answer for a question if neither has a vote for the other.
+/// Two members that consider each other non-voters each treat the other's response as a request.
 #[test]
 fn who_looks_answers_one_without_a_vote_only_now_and_then() {
     let (mut room, _) = observing();
@@ -282,7 +282,7 @@ fn an_election_is_over_at_once_when_everybody_agrees_or_is_out_of_reach() {
     assert_eq!(room.leader(), Some(2), "3 refuses connections");
 }
 
-/// 1 and 3 still say what they said to it before its disk was lost.
+/// Members 1 and 3 still send the votes for 2 from before it lost its disk.
 #[test]
 fn who_lost_its_disk_is_not_elected_for_what_it_had() {
     let mut room = Room::of(3);
@@ -304,7 +304,7 @@ fn who_lost_its_disk_is_not_elected_for_what_it_had() {
     }
 }
 
-/// The port of a process that is ending may still take a connection: nobody will call back.
+/// An exiting process may still accept a connection, but will never connect back.
 #[test]
 fn who_was_lost_and_only_takes_a_call_is_not_waited_for() {
     let mut room = alone(1, 3);

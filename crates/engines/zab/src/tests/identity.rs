@@ -74,7 +74,8 @@ fn a_stranger_wins_no_election_and_both_sides_say_why() {
     }
 }
 
-/// The address changes hands between the election and the connection to the quorum port.
+/// Another server takes over the address between the election and the connection to the quorum
+/// port.
 #[test]
 fn a_leader_refuses_a_learner_of_another_ensemble() {
     use jute::Encode;

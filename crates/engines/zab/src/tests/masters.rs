@@ -1,4 +1,4 @@
-//! Followers that serve observers in the leader's place.
+//! Observer masters: followers that serve observers instead of the leader.
 
 use super::room::{BEAT_MS, Room, ensemble_text, packet};
 use super::{ms, z};
@@ -51,7 +51,7 @@ fn reply(session_id: i64) -> Vec<u8> {
     frame
 }
 
-/// An observer that a test plays, at a follower that serves it.
+/// Connects a scripted observer to a follower.
 fn played(room: &mut Room, follower: u64, last: i64) -> LinkId {
     let link = room.call(4, follower, OBSERVERS);
     room.introduce(4, link, PacketKind::ObserverInfo);
@@ -157,7 +157,7 @@ fn an_observer_that_is_ahead_of_its_master_waits_and_is_not_cut() {
     room.play(4);
     room.hold(3, 1, QUORUM);
     room.propose(3, &["a", "b"]);
-    // It was told by 2 of what 1 has not heard of.
+    // The observer has received entries from 2 that 1 does not have yet.
     let link = played(&mut room, 1, z(1, 2));
     let kinds = |room: &Room| room.heard(4, link).into_iter().map(|(kind, _)| kind).collect();
     let heard: Vec<PacketKind> = kinds(&room);
@@ -214,7 +214,7 @@ fn answers_go_to_who_asked() {
     room.play(4);
     let link = played(&mut room, 1, 0);
     room.ack(4, link, z(1, 0));
-    // The observer asks before and behind the follower's own service.
+    // The observer sends requests before and after those of the follower's own service.
     room.say(4, link, &[request(7, OpCode::Sync), question(7)].concat());
     let own = [request(8, OpCode::Sync), question(8), request(8, OpCode::SetData)].concat();
     room.input(1, Input::Forward { letter: own.into() });
@@ -223,7 +223,7 @@ fn answers_go_to_who_asked() {
     assert_eq!(asked, 6, "the leader's service has all letters");
     let leader = room.forwarder(3);
     let sync = packet(PacketKind::Sync, 0, None);
-    // Renewals may be answered in any order, syncs are answered in theirs.
+    // Responses to renewals may arrive in any order. Responses to syncs keep the request order.
     for letter in [reply(8), sync.clone(), reply(7), sync.clone(), sync.clone()] {
         room.input(3, Input::Answer { to: leader, letter: letter.into() });
     }

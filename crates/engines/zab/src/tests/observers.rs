@@ -1,4 +1,4 @@
-//! Observers: they learn what is decided, and count for nothing.
+//! Observers: they receive committed entries and do not count toward quorums.
 
 use super::room::{Room, ensemble_text};
 use super::{ms, z};
@@ -87,8 +87,8 @@ fn an_observer_is_no_reason_to_go_on_leading() {
     room.elect();
 }
 
-/// Two observers that the test plays have come to the last of three voters, which sends one state
-/// at a time and nothing else.
+/// Two scripted observers have connected to the last of three voters, which synchronizes only by
+/// snapshot, one at a time.
 fn two_want_a_state() -> (Room, [broadcast::LinkId; 2]) {
     let mut room = Room::empty(&ensemble_text(3, 2));
     room.setup.limits.force_snapshot = true;

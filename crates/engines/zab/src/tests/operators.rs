@@ -1,4 +1,4 @@
-//! What operators do between restarts: they replace disks, and edit the lists of members.
+//! Operator actions between restarts: replacing disks and editing the member lists.
 
 use super::room::{Room, ensemble_text, members_text};
 use super::{ms, z};
@@ -25,7 +25,7 @@ fn edit(room: &mut Room, id: u64, size: u64) {
     room.restart_told(id, &members_text(&(1..=size).collect::<Vec<_>>()));
 }
 
-/// Lets half a minute pass, in which there are never two leaders.
+/// Runs for half a minute and asserts that there are never two leaders.
 fn settle_with_one_leader(room: &mut Room) {
     for _ in 0..300 {
         room.run(ms(100));
@@ -48,7 +48,7 @@ fn an_empty_member_does_not_elect_a_lagging_one() {
     room.all_have(&["a", "b"]);
 }
 
-/// Of five voters, 3 and 4 are elected with the help of 1, which fails before it promises.
+/// Of five voters, 3 and 4 decide the election with the help of 1, which stalls before it promises.
 #[test]
 fn the_promise_of_an_empty_member_does_not_count() {
     let mut room = serving(5);
@@ -110,7 +110,8 @@ fn standalone_data_founds_an_ensemble_with_empty_members() {
     assert!((1..=3).all(|id| room.fatal(id).is_none()));
 }
 
-/// As a StatefulSet does it: the new members start, then the old ones restart from the highest id.
+/// Follows the order of a Kubernetes StatefulSet: the new members start, then the old ones restart,
+/// highest id first.
 #[test]
 fn growing_by_edited_files_never_gives_two_leaders() {
     for (size, downtime) in [(5, 0), (5, 5_000), (7, 0), (7, 5_000)] {
@@ -149,7 +150,8 @@ fn shrinking_by_edited_files_never_gives_two_leaders() {
     }
 }
 
-/// All members look at the same time, two with the old file and three with the new one.
+/// All members start an election at the same time, two with the old file and three with the new
+/// one.
 #[test]
 fn members_with_different_files_elect_one_that_all_files_list() {
     let mut room = guarded(5);

@@ -1,10 +1,10 @@
-//! Two voters and an oracle that lets one of them go on alone.
+//! Two voters and an oracle that allows one of them to continue alone.
 
 use super::room::{Room, ensemble_text};
 use super::{at, ms, z};
 use wire::quorum::PeerState;
 
-/// Two voters of which the second leads, and may go on alone.
+/// Two voters. The second one leads and may continue alone.
 fn pair() -> Room {
     let mut room = Room::of(2);
     assert_eq!(room.elect(), 2);
@@ -64,7 +64,7 @@ fn a_leader_that_may_no_longer_go_on_alone_steps_down() {
     assert_eq!(room.status(2).role, PeerState::Looking);
 }
 
-/// The other one may have decided something alone that this one lacks.
+/// The other voter may have committed entries alone, which this one lacks.
 #[test]
 fn a_member_that_starts_gives_the_other_time_to_start() {
     let mut room = Room::empty(&ensemble_text(2, 0));

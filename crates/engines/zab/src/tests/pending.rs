@@ -13,8 +13,8 @@ fn ensemble(size: u64) -> Room {
     room
 }
 
-/// Only leader 3 has logged a reconfiguration. The others go on without it in a new epoch. Then 3
-/// receives their snapshot, and its disk has stored nothing after that.
+/// Only leader 3 has logged a reconfiguration. The others continue without it in a new epoch. Then
+/// 3 receives their snapshot, and its disk has stored nothing after that.
 fn with_a_dropped_reconfiguration() -> Room {
     let mut room = ensemble(3);
     room.propose(3, &["a"]);
@@ -40,7 +40,7 @@ fn with_a_dropped_reconfiguration() -> Room {
 fn a_reconfiguration_that_a_snapshot_dropped_is_not_activated_after_a_crash() {
     let mut room = with_a_dropped_reconfiguration();
     (1..=3).for_each(|id| room.crash(id));
-    // A start raises the current epoch to that of the last entry.
+    // Startup raises the current epoch to that of the last entry.
     room.set_current_epoch(3, 2);
     room.start_all();
     assert_eq!(room.elect(), 3);

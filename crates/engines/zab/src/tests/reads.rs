@@ -1,4 +1,4 @@
-//! Reads that must see what was proposed, or decided anywhere.
+//! Reads that must see all earlier proposals, or all earlier commits on any member.
 
 use super::room::{Room, packet};
 use super::{at, ms, z};
@@ -67,14 +67,15 @@ fn reads_are_answered_in_order_and_share_rounds() {
     assert_eq!(room.outcome(1, refused), Some(not_primary));
 }
 
-/// A learner answers no pings before it serves: they are not waited for afterwards.
+/// A learner does not respond to pings before it serves. The leader must not wait for those
+/// responses later.
 #[test]
 fn a_read_is_quick_after_a_learner_was_pinged_while_it_joined() {
     let mut room = Room::of(3);
     room.elect();
     room.crash(1);
     room.restart(1);
-    room.hold_disk(1); // it cannot acknowledge NEWLEADER, and is pinged all the same
+    room.hold_disk(1); // it cannot acknowledge NEWLEADER, but is still pinged
     room.run(ms(5_000));
     room.release_disk(1);
     room.elect();

@@ -1,4 +1,4 @@
-//! Changes of the configuration.
+//! Dynamic reconfiguration.
 
 use super::room::{Room, ensemble_text, members_text as members, packet};
 use super::{at, ms, z};
@@ -55,7 +55,8 @@ fn scenario_70_a_member_is_removed_and_goes_on_without_a_vote() {
     assert_eq!(room.leader(), None, "1 is no voter");
 }
 
-/// Who has a larger id calls, and its configuration does not say where.
+/// The member with the larger id opens the connection, but its configuration no longer has the
+/// removed member's address.
 #[test]
 fn a_member_that_was_removed_says_where_it_is_called_back() {
     let mut room = changeable(3);
@@ -193,8 +194,8 @@ fn an_observer_becomes_a_participant() {
     assert_eq!(room.state(3)[1..], ["a"], "2 and 3 are a quorum");
 }
 
-/// Participants 1 and 3 have logged that 2, which observes, takes the place of 1, and nobody knows
-/// that it is decided. The two begin anew, and 2 has seen more elections than they have.
+/// Participants 1 and 3 have logged that observer 2 replaces 1, but no member knows that this is
+/// committed. Both restart, and 2 has seen more election rounds than they have.
 #[test]
 fn an_observer_votes_if_the_participants_need_it_and_it_does_not_know() {
     let mut room = Room::empty(&format!("{}{}", members(&[1, 3]), observer(2)));
@@ -218,7 +219,8 @@ fn an_observer_votes_if_the_participants_need_it_and_it_does_not_know() {
     assert_eq!(room.state(2)[2..], ["b"], "2 and 3 are a quorum");
 }
 
-/// A leader with that change in its log, which an observer has elected that does not know it.
+/// A leader with that reconfiguration in its log, elected with the vote of an observer that does
+/// not know about it.
 fn led_by_3_with_an_observer() -> (Room, LinkId) {
     let mut room = Room::empty(&format!("{}{}", members(&[1, 3]), observer(2)));
     room.setup.reconfig = true;
@@ -267,7 +269,8 @@ fn an_observer_that_has_everything_is_sent_nothing_and_counts() {
     assert_eq!(room.leaders(), [0; 0], "or it does not");
 }
 
-/// All have logged that 3 leaves, and nobody knows that it is decided; 3 is elected once more.
+/// All voters have logged the removal of 3, but none knows that it is committed. Then 3 is elected
+/// again.
 #[test]
 fn a_leader_that_completes_its_own_removal_hands_over() {
     let mut room = Room::empty(&format!("{}{}", members(&[1, 2, 3]), observer(4)));
@@ -314,7 +317,7 @@ fn a_change_that_only_its_name_is_known_of_is_void() {
     room.crash(2);
     room.hold_disk(1);
     room.reconfigure(3, &members(&[1, 2]));
-    // 2 hears of it in NEWLEADER, and its disk takes no more than that.
+    // 2 learns of the configuration from NEWLEADER, and its disk stores nothing after that.
     room.hold_disk(2);
     room.restart(2);
     room.run(ms(1_000));
@@ -351,9 +354,9 @@ fn who_starts_outside_and_becomes_a_member_takes_votes() {
     assert!(room.follows(1, Some(4)), "and is called by them");
 }
 
-/// One missed the change, the other was removed by it and is started anew with a file of version 0.
-/// Both were a quorum of what was before, and have not what was decided since. Seed 530 of whole
-/// members.
+/// One member missed the reconfiguration. Another was removed by it, and restarts with a file of
+/// version 0. Together they are a quorum of the old configuration, but lack the entries committed
+/// since. Found by seed 530 of the whole-member simulation.
 #[test]
 fn who_was_removed_does_not_believe_a_configuration_that_is_over() {
     let mut room = changeable(3);

@@ -1,4 +1,4 @@
-//! Synchronization: how a learner's history is brought to the leader's.
+//! Synchronization: how a learner's history is made equal to the leader's.
 
 use super::room::{Room, ensemble_text, packet};
 use super::{at, ms, z};
@@ -90,7 +90,8 @@ fn scenario_30_who_is_far_behind_is_served_from_the_log() {
     room.all_have(&["a", "b", "c", "d"]);
 }
 
-/// Nothing is replayed, so nothing is in memory, and the log alone has the last entry too.
+/// No entries are replayed, so none are in memory, and even the last entry must be read from the
+/// log.
 #[test]
 fn who_leads_on_a_snapshot_alone_serves_the_log_to_its_end() {
     let mut room = Room::empty(&ensemble_text(3, 0));
@@ -177,7 +178,8 @@ fn scenario_36_what_is_proposed_while_a_learner_joins_reaches_it_once() {
     }
 }
 
-/// A real member 1 that follows peer 3, which has offered it epoch 1 and an empty difference.
+/// A real member 1 that follows the scripted peer 3, which has offered epoch 1 and sent the given
+/// packets.
 fn following(offered: &[(PacketKind, i64, Option<&[u8]>)]) -> (Room, broadcast::LinkId) {
     let mut room = Room::empty(&ensemble_text(3, 0));
     room.play(2);
@@ -209,8 +211,8 @@ fn scenario_37_a_proposal_may_be_decided_between_newleader_and_uptodate() {
     assert_eq!(room.state(1), ["a", "b"]);
 }
 
-/// A state that was sent while writes went on holds some of what was decided meanwhile, and not the
-/// rest: who read it then would see a later write without an earlier one.
+/// A snapshot taken during writes includes some of the entries committed meanwhile, but not all. A
+/// client that read it could see a later write without an earlier one.
 #[test]
 fn nobody_is_served_before_what_was_decided_during_synchronization_is_applied() {
     let (mut room, link) = following(&[
@@ -274,7 +276,7 @@ fn scenario_41_a_leader_that_was_cut_off_gets_no_state() {
     room.all_have(&["a"]);
 }
 
-/// A leader whose disk is behind its followers' keeps what is on theirs only.
+/// A leader whose disk lags keeps in memory the entries that only its followers have on disk.
 #[test]
 fn scenario_64_a_state_from_a_slow_disk_misses_nothing() {
     let mut room = Room::empty(&ensemble_text(5, 0));
@@ -286,7 +288,7 @@ fn scenario_64_a_state_from_a_slow_disk_misses_nothing() {
     room.hold(4, 5, QUORUM);
     room.restart(4);
     room.flow();
-    room.release_some(4, 5, 1); // it is told the epoch, and its answer is on the way
+    room.release_some(4, 5, 1); // 4 receives the epoch, and its response is in flight
     room.hold_disk(5);
     for text in ["b", "c", "d", "e", "f"] {
         room.propose(5, &[text]);

@@ -1,4 +1,4 @@
-//! How an observer joins a follower, by the same packets as it would join the leader.
+//! How an observer joins a follower. The packets are the same as for joining the leader.
 
 use super::ObserverMaster;
 use crate::config::ReadLogLimit;
@@ -67,8 +67,8 @@ impl ObserverMaster {
         Ok(())
     }
 
-    /// An observer that connects again replaces its old connection, unless that one is still in
-    /// use.
+    /// Replaces the old connection of a reconnecting observer, unless that connection is still
+    /// active.
     fn take_over(
         &mut self,
         core: &Core,
@@ -82,7 +82,7 @@ impl ObserverMaster {
         Ok(())
     }
 
-    /// ACKEPOCH: where the observer's history ends.
+    /// Handles ACKEPOCH, which reports the observer's last zxid.
     fn epoch_ack(
         &mut self,
         core: &Core,
@@ -98,13 +98,13 @@ impl ObserverMaster {
         Ok(())
     }
 
-    /// Sends an observer what it lacks, if it waits for that. One that has more than this member
-    /// goes on waiting.
+    /// Synchronizes an observer, if it is waiting for synchronization. An observer that is ahead of
+    /// this member keeps waiting.
     pub(super) fn synchronize(&mut self, core: &Core, link: LinkId, out: &mut Vec<Output>) {
         let stage = self.observers.get(&link).map(|observer| observer.stage);
         let Some(Stage::Promised(p)) = stage else { return };
         let (last, decided) = decided_by_quorum(core);
-        // What an observer has of this epoch is decided, so it must not be cut.
+        // The observer's entries from this epoch are committed, so they must not be truncated.
         if p > last && i64::from(p.epoch()) == self.epoch && p.counter() > 0 {
             return;
         }
@@ -124,7 +124,7 @@ impl ObserverMaster {
         self.send_difference(core, link, (p, plan), &[], out);
     }
 
-    /// Serves the observers that had to wait, as far as they need not any more.
+    /// Synchronizes all waiting observers that no longer need to wait.
     pub(super) fn synchronize_all(&mut self, core: &Core, out: &mut Vec<Output>) {
         let waits = |stage| matches!(stage, Stage::Promised(_));
         let waiting = self.observers.iter().filter(|(_, observer)| waits(observer.stage));
@@ -133,7 +133,7 @@ impl ObserverMaster {
         }
     }
 
-    /// The host has read the log for an observer.
+    /// Continues an observer's synchronization after the host has read the log for it.
     pub(crate) fn log_read(
         &mut self,
         core: &Core,

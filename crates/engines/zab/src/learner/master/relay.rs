@@ -1,8 +1,8 @@
-//! Messages that go through a follower, between its observers and the leader.
+//! The messages that a follower relays between its observers and the leader.
 //!
-//! The leader sees one learner here, and does not know which observer has asked. It answers syncs
-//! in the order in which they came, and renewals of sessions by the session's id. So the follower
-//! remembers who asked for each: an observer, or its own service.
+//! The leader sees a single learner, and does not know which observer sent a request. It responds
+//! to syncs in arrival order, and identifies session renewals by session id. The follower therefore
+//! records the origin of each request: an observer or its own service.
 
 use super::ObserverMaster;
 use crate::core::Core;
@@ -18,20 +18,20 @@ use wire::quorum::{
     packet_len, put_packet, put_packet_with_data, put_touch,
 };
 
-/// The connection of the observer that asked; `None` for this member's own service.
+/// The origin of a request: an observer's connection, or `None` for this member's own service.
 type Asker = Option<LinkId>;
 
-/// The questions that the leader has not answered yet.
+/// The requests that await a response from the leader.
 #[derive(Clone, Debug, Default, Hash)]
 pub(super) struct Asked {
-    /// Who sent each sync, oldest first.
+    /// The origin of each sync, oldest first.
     syncs: VecDeque<Asker>,
-    /// The sessions whose renewal was asked for, and by whom.
+    /// The session id and origin of each renewal.
     renewals: VecDeque<(i64, Asker)>,
 }
 
 impl Asked {
-    /// Notes who asked, if this packet to the leader will be answered.
+    /// Records the origin of a packet, if the leader will respond to it.
     fn note(&mut self, asker: Asker, packet: &Packet<'_>) -> Result<(), jute::Error> {
         let mut data = Reader::new(packet.data.unwrap_or_default());
         match packet.kind() {
@@ -49,7 +49,7 @@ impl Asked {
         Ok(())
     }
 
-    /// Finds out who must get this answer of the leader.
+    /// Removes the request that matches this response from the leader, and returns its origin.
     fn take(&mut self, packet: &Packet<'_>) -> Asker {
         if packet.kind() == Some(PacketKind::Sync) {
             return self.syncs.pop_front().flatten();
@@ -62,7 +62,7 @@ impl Asked {
 }
 
 impl ObserverMaster {
-    /// A packet of an observer that serves.
+    /// Handles a packet from an active observer.
     pub(super) fn relay(
         &mut self,
         core: &Core,
@@ -99,20 +99,20 @@ impl ObserverMaster {
         Ok(())
     }
 
-    /// Notes what this member's own service has asked the leader.
+    /// Records the requests that this member's own service has sent to the leader.
     pub(in crate::learner) fn forwarded(&mut self, letters: &[u8]) {
         let mut rest = letters;
         while let Ok(Some(size)) = packet_len(rest, usize::MAX) {
             if let Ok(packet) = Packet::decode(&rest[..size]) {
-                // The leader cannot read it either, and does not answer.
+                // The leader cannot parse a malformed request either, and does not respond.
                 let _ = self.asked.note(None, &packet);
             }
             rest = &rest[size..];
         }
     }
 
-    /// Passes an answer of the leader on to the observer that asked. Returns false if it is for
-    /// this member's own service.
+    /// Relays a response from the leader to the observer that sent the request. Returns false if
+    /// the response is for this member's own service.
     pub(in crate::learner) fn answered(
         &mut self,
         frame: &Bytes,
@@ -126,15 +126,15 @@ impl ObserverMaster {
         true
     }
 
-    /// Adds the sessions that observers have heard of to this member's answer to a ping.
+    /// Adds the sessions that have been active on observers to this member's ping response.
     pub(in crate::learner) fn touches(&mut self, letter: &mut Vec<u8>) {
         for (session, timeout_ms) in std::mem::take(&mut self.touched) {
             put_touch(letter, session, timeout_ms);
         }
     }
 
-    /// Sends a decided entry to the observers, with the member that leads from now on if the entry
-    /// changes the configuration.
+    /// Sends a committed entry to the observers, along with the designated leader if the entry is a
+    /// reconfiguration.
     pub(in crate::learner) fn inform(
         &mut self,
         core: &Core,
