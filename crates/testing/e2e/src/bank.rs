@@ -45,7 +45,7 @@ pub struct Report {
 /// The client program that performs the transfers.
 #[derive(Clone, Copy, Debug)]
 pub enum Tellers<'a> {
-    /// The program at this path, which calls [`run_teller`].
+    /// The program at this path, which calls [`tell`].
     Rust(&'a Path),
     /// The Python client, through two API servers and PgBouncer. PostgreSQL also fails over.
     Python,
