@@ -1,13 +1,13 @@
-//! Decides when a snapshot is due: after a number of transactions, or of bytes of log. Both limits
-//! have a random part, so that the servers of an ensemble do not all write snapshots at the same
-//! time. A snapshot is skipped if another is being written, or ended so recently that snapshots
-//! would take more than a fifth of the time.
+//! Decides when a snapshot is due: after a number of transactions or of log bytes. Both limits are
+//! randomized, so that the servers of an ensemble do not all write snapshots at the same time. A
+//! snapshot is skipped if another is in progress, or ended so recently that snapshots would take
+//! more than a fifth of the time.
 
 use base::{Rng, Time};
 
-/// How much is logged between two snapshots. Larger limits mean less writing, more log on the disk,
-/// and a longer replay at the next start. The real limit is drawn anew each time, between half of
-/// these and all.
+/// How much is logged between two snapshots. Larger limits mean fewer snapshot writes, more log on
+/// disk, and a longer replay at the next start. The effective limit is drawn at random each time,
+/// between 50% and 100% of these values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CheckpointConfig {
     /// Transactions (`snapCount`); at least 2.
@@ -16,7 +16,7 @@ pub struct CheckpointConfig {
     pub log_bytes: Option<u64>,
 }
 
-/// Counts towards the next snapshot.
+/// Tracks progress towards the next snapshot.
 #[derive(Debug)]
 pub(crate) struct Checkpoint {
     config: CheckpointConfig,
@@ -58,13 +58,14 @@ impl Checkpoint {
     }
 }
 
-/// Whether a snapshot that is due may be taken.
+/// Decides whether a due snapshot may be taken.
 #[derive(Debug, Default)]
 pub(crate) struct Snapshots {
-    /// When the snapshot under way began; `None` without one.
+    /// When the snapshot in progress began, or `None` if there is none.
     began: Option<Time>,
     not_before: Time,
-    /// The log on the disk does not lead to the tree, so that a snapshot would do harm.
+    /// Set when the log on disk does not lead to the current tree, so that a snapshot would be
+    /// harmful.
     is_over: bool,
 }
 
@@ -74,7 +75,8 @@ impl Snapshots {
         now >= self.not_before && self.begin_at_once(now)
     }
 
-    /// Begins a snapshot that cannot be skipped. Returns false if another is under way.
+    /// Begins a snapshot that must not be skipped. Returns false if another is in progress or
+    /// snapshots are disabled.
     pub(crate) fn begin_at_once(&mut self, now: Time) -> bool {
         let may_begin = self.began.is_none() && !self.is_over;
         if may_begin {
@@ -83,12 +85,12 @@ impl Snapshots {
         may_begin
     }
 
-    /// Lets none begin any more.
+    /// Disables all further snapshots.
     pub(crate) fn end_all(&mut self) {
         self.is_over = true;
     }
 
-    /// Notes that the snapshot under way has ended, whether it succeeded or not.
+    /// Records that the snapshot in progress has ended, successfully or not.
     pub(crate) fn end(&mut self, now: Time) {
         if let Some(began) = self.began.take() {
             self.not_before = now + REST * now.since(began);
@@ -96,7 +98,7 @@ impl Snapshots {
     }
 }
 
-/// After a snapshot, none begins for this many times as long as it took.
+/// The pause after a snapshot, as a multiple of the time that it took.
 const REST: u32 = 4;
 
 #[cfg(test)]

@@ -1,9 +1,10 @@
-//! The inputs and outputs of a member: what its host reports, and what it asks the host to do.
+//! The inputs and outputs of a member: the events that its host reports, and the commands that the
+//! host must perform.
 //!
-//! The engine names connections, ports and addresses, so the contract of [`broadcast`] describes
+//! The engine identifies connections, ports and addresses, so the [`broadcast`] contract describes
 //! [`LinkId`], [`Channel`] and [`Addresses`], and the inputs and outputs that have the same names
-//! here. There is one difference: the member itself holds back frames that wait for the disk, so
-//! the host sends each [`Output::Send`] at once.
+//! here. There is one difference: the member itself holds back frames that must wait for the disk,
+//! so the host sends each [`Output::Send`] immediately.
 
 use base::{Lsn, WallTime, Zxid};
 use broadcast::{Addresses, Base, Channel, Item, LinkId, Slot};
@@ -12,17 +13,17 @@ use keeper::Submissions;
 use trace::Event;
 use tree::Tree;
 
-/// What the host reports to a member, one input at a time.
+/// An event that the host reports to a member, one at a time.
 #[derive(Debug)]
 pub enum Input {
-    /// Connections submit requests.
+    /// Client connections have submitted requests.
     Submitted {
         /// Requests, in the order in which each connection sent them.
         submissions: Submissions,
-        /// The wall time, which new nodes get.
+        /// The wall-clock time, used for the timestamps of new znodes.
         wall: WallTime,
     },
-    /// The member's deadline has come.
+    /// The member's deadline has passed.
     TimerExpired {
         /// The wall time.
         wall: WallTime,
@@ -34,34 +35,34 @@ pub enum Input {
         /// The wall time, for requests that connections submit because of the replies that follow.
         wall: WallTime,
     },
-    /// A write or a sync of the journal has failed. The host reports it once and writes nothing
-    /// more: after a failed sync nobody knows what is on the disk. The member then refuses new
-    /// writes and still serves reads.
+    /// A journal write or fsync has failed. The host reports this once and writes nothing more,
+    /// because the disk's contents are unknown after a failed fsync. The member then refuses new
+    /// writes but still serves reads.
     DiskFailed {
         /// The reason, for the log.
         reason: String,
     },
     /// The snapshot that [`Output::TakeSnapshot`] asked for is complete.
     SnapshotTaken {
-        /// Its name's zxid.
+        /// The zxid in the snapshot's file name.
         zxid: Zxid,
     },
     /// The snapshot that [`Output::TakeSnapshot`] asked for could not be written.
     SnapshotFailed {
-        /// Its name's zxid.
+        /// The zxid in the snapshot's file name.
         zxid: Zxid,
         /// The reason, for the log.
         reason: String,
     },
-    /// A connection to another member was made.
+    /// A connection to another member was established.
     LinkUp {
-        /// The number that [`Output::Dial`] gave, or one that the host gave to a connection that it
-        /// accepted.
+        /// The id from [`Output::Dial`], or the id that the host assigned to an accepted
+        /// connection.
         link: LinkId,
-        /// The port by which it was made.
+        /// The port that the connection uses.
         channel: Channel,
     },
-    /// A connection to another member is gone, or could not be made.
+    /// A connection to another member was closed, or could not be established.
     LinkDown {
         /// The connection.
         link: LinkId,
@@ -74,10 +75,11 @@ pub enum Input {
         link: LinkId,
         /// The bytes.
         bytes: Bytes,
-        /// The wall time, which new nodes get.
+        /// The wall-clock time, used for the timestamps of new znodes.
         wall: WallTime,
     },
-    /// A port could not be opened, or has closed by itself. The member asks again when it needs it.
+    /// A port could not be opened, or has closed unexpectedly. The member requests it again when
+    /// needed.
     ListenFailed {
         /// The port.
         channel: Channel,
@@ -88,31 +90,32 @@ pub enum Input {
     Reloaded {
         /// The tree.
         tree: Box<Tree>,
-        /// The last entries before that position, without a gap.
+        /// The last entries before the requested position, without gaps.
         recent: Vec<(Zxid, Item)>,
     },
-    /// The disk does not lead to the position that [`Output::Reload`] asked for.
+    /// The files on disk cannot reproduce the position that [`Output::Reload`] asked for.
     ReloadFailed {
         /// The reason, for the log.
         reason: String,
     },
-    /// The host is about to stop. If this member leads, it hands the leadership to another.
+    /// The host is about to stop. If this member leads, it transfers leadership to another member.
     Leaving,
-    /// The log that [`Output::ReadLog`] asked for.
+    /// The log entries that [`Output::ReadLog`] asked for.
     LogRead {
-        /// The connection for which it was asked.
+        /// The connection for which they were requested.
         link: LinkId,
-        /// The entries; empty if the log does not reach back so far, or is too large.
+        /// The entries. Empty if the log does not reach back far enough, or if the range is too
+        /// large.
         entries: Vec<(Zxid, Item)>,
     },
 }
 
-/// What the host has to do for a member. It performs all outputs in this order, and only then gives
-/// the next input.
+/// A command that the host must perform for a member. The host performs all outputs in order before
+/// it passes the next input.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Output {
-    /// Append a record to the journal. The host commits it after it has performed all outputs, and
-    /// answers with [`Input::Durable`].
+    /// Append a record to the journal. The host commits it after performing all outputs, and then
+    /// reports [`Input::Durable`].
     Append {
         /// The record's number.
         lsn: Lsn,
@@ -121,16 +124,16 @@ pub enum Output {
         /// The record.
         record: Item,
     },
-    /// Remove everything after this position from the log, and the snapshots of later ones: the
-    /// ensemble has not decided it.
+    /// Remove all log entries and snapshots after this position, because the ensemble has not
+    /// committed them.
     Truncate {
         /// The record's number.
         lsn: Lsn,
-        /// The last position that is left.
+        /// The last position to keep.
         to: Zxid,
     },
-    /// Write a number of the engine's, such as an epoch, into its file. Everything before it must
-    /// be durable first.
+    /// Write an engine value, such as an epoch, to its file. All earlier records must be durable
+    /// first.
     Register {
         /// The record's number.
         lsn: Lsn,
@@ -139,8 +142,8 @@ pub enum Output {
         /// The number.
         value: i64,
     },
-    /// Write a text of the engine's, such as a configuration, into its file, or remove the file.
-    /// Everything before it must be durable first.
+    /// Write an engine text, such as a configuration, to its file, or remove the file. All earlier
+    /// records must be durable first.
     Text {
         /// The record's number.
         lsn: Lsn,
@@ -149,23 +152,23 @@ pub enum Output {
         /// The text; `None` removes the file.
         text: Option<String>,
     },
-    /// Append a slot to the engine's own log. Such an engine, like Raft, uses this in place of
-    /// `Append`.
+    /// Append a slot to the engine's own log. Engines with their own log, such as Raft, use this
+    /// instead of `Append`.
     Slot {
         /// The record's number.
         lsn: Lsn,
         /// The slot.
         slot: Slot,
     },
-    /// Remove every slot from this index on, because another leader has put others there.
+    /// Remove all slots from this index on, because a new leader has replaced them.
     Cut {
         /// The record's number.
         lsn: Lsn,
         /// The first slot to remove.
         from: u64,
     },
-    /// The engine's own log begins after this slot. A durable snapshot holds everything up to
-    /// there, so the host may remove what was before.
+    /// The engine's own log now begins after this slot. A durable snapshot covers everything up to
+    /// it, so the host may remove earlier slots.
     Base {
         /// The record's number.
         lsn: Lsn,
@@ -182,8 +185,8 @@ pub enum Output {
     },
     /// Begin a new log file with the next record.
     Roll,
-    /// Take a snapshot while the member goes on. Answered by [`Input::SnapshotTaken`] or
-    /// [`Input::SnapshotFailed`].
+    /// Take a snapshot while the member keeps running. The host responds with
+    /// [`Input::SnapshotTaken`] or [`Input::SnapshotFailed`].
     TakeSnapshot,
     /// Send bytes to another member, after everything that was sent before on this link.
     Send {
@@ -192,69 +195,69 @@ pub enum Output {
         /// The bytes.
         frame: Bytes,
     },
-    /// Send the tree to another member, after everything that was sent before on this link. It is
-    /// sent as it is now; the stream may also hold some later changes, which do no harm.
+    /// Send the current tree to another member, after everything that was sent before on this link.
+    /// The stream may also include some later changes, which is harmless.
     SendSnapshot {
         /// The connection.
         link: LinkId,
     },
-    /// Accept connections of other members on a port.
+    /// Accept connections from other members on a port.
     Listen {
         /// The port.
         channel: Channel,
         /// The addresses of this member to listen on.
         addresses: Addresses,
     },
-    /// Close the port. Connections that were accepted there stay.
+    /// Close the port. Connections that were already accepted stay open.
     Unlisten {
         /// The port.
         channel: Channel,
     },
-    /// Connect to the first of these addresses that answers. Answered by [`Input::LinkUp`] or
-    /// [`Input::LinkDown`].
+    /// Connect to the first of these addresses that accepts. The host responds with
+    /// [`Input::LinkUp`] or [`Input::LinkDown`].
     Dial {
-        /// The number of the connection.
+        /// The id of the new connection.
         link: LinkId,
-        /// The port at the other side.
+        /// The other member's port.
         channel: Channel,
         /// The addresses of the other member.
         addresses: Addresses,
     },
-    /// Close the connection after everything that was sent is written. The host reports nothing
-    /// more of it.
+    /// Close the connection after all pending data is written. The host reports no further inputs
+    /// for it.
     Close {
         /// The connection.
         link: LinkId,
     },
-    /// The tree of another member has replaced ours, and its snapshot is about to be taken. From
-    /// now on, write nothing more of the old tree.
+    /// Another member's tree has replaced ours, and a snapshot of it is about to be taken. From now
+    /// on, write nothing more from the old tree.
     BeginInstall {
-        /// The position.
+        /// The zxid of the new tree.
         at: Zxid,
     },
-    /// The snapshot of the new tree is complete. Remove what the log and other snapshots hold of
-    /// later positions: that belongs to the old history.
+    /// The snapshot of the new tree is complete. Remove log entries and snapshots at later
+    /// positions, which belong to the old history.
     Install {
-        /// The position.
+        /// The zxid of the new tree.
         at: Zxid,
     },
-    /// Read the tree at this position from the disk, when everything before this output is durable.
-    /// Answered by [`Input::Reloaded`] or [`Input::ReloadFailed`].
+    /// Read the tree at this position from disk, once everything before this output is durable. The
+    /// host responds with [`Input::Reloaded`] or [`Input::ReloadFailed`].
     Reload {
-        /// The position.
+        /// The zxid of the tree to read.
         at: Zxid,
     },
-    /// Read the log for another member, from the first entry on that is not before this position.
-    /// Answered by [`Input::LogRead`].
+    /// Read the log for another member, starting with the first entry at or after this position.
+    /// The host responds with [`Input::LogRead`].
     ReadLog {
         /// The connection to the member that needs the entries.
         link: LinkId,
-        /// The position.
+        /// The zxid to start from.
         from: Zxid,
     },
-    /// Stop the server: the member cannot go on. Nothing that was acknowledged is lost.
+    /// Stop the server, because the member cannot continue. No acknowledged write is lost.
     Fatal {
-        /// The reason, and what to do about it, for the log.
+        /// The reason and the remedy, for the log.
         reason: String,
     },
     /// Log this event, or count it.

@@ -1,9 +1,9 @@
-//! Writes a member's records to the disk.
+//! Writes a member's records to disk.
 //!
-//! The host gives a [`Recorder`] the member's outputs in order, and tells the member how far
-//! [`Recorder::commit`] has come. Guarantee: what is reported durable was synced, and after the
-//! first failure nothing more is written. Where the records go depends on the engine: to
-//! ZooKeeper's transaction log and the files beside it, or to a journal of slots.
+//! The host passes the member's outputs to a [`Recorder`] in order, and reports the progress of
+//! [`Recorder::commit`] back to the member. Guarantee: a record is reported durable only after an
+//! fsync, and nothing is written after the first failure. Where the records go depends on the
+//! engine: to ZooKeeper's transaction log and its companion files, or to a journal of slots.
 
 mod memory;
 mod slots;
@@ -30,7 +30,7 @@ use txns::Txns;
 pub struct Recorder<D: Disk> {
     store: Store<D>,
     appended: Lsn,
-    /// The last record that the sync under way covers.
+    /// The last record covered by the sync in progress.
     syncing: Option<Lsn>,
     durable: Lsn,
 }
@@ -41,31 +41,31 @@ enum Store<D: Disk> {
     Txns(Box<Txns<D>>),
     /// A journal of slots.
     Slots(Box<Slots<D>>),
-    /// Nothing but configurations.
+    /// No log: only configurations are stored.
     Memory(Box<Memory<D>>),
 }
 
-/// What has happened to an output.
+/// The result of passing an output to a store.
 enum Performed {
-    /// It was taken, and is durable when everything up to this record is.
+    /// The store accepted the output, which is durable once everything up to this record is.
     Appended(Lsn),
-    /// It was taken, and has no record of its own.
+    /// The store accepted the output, which has no record of its own.
     Done,
-    /// It is not for the journal, and goes back.
+    /// The output is not for the journal, and is returned to the caller.
     NotOurs(Output),
 }
 
-/// Where a member of an ensemble keeps what is not in its log: snapshots, epochs and
-/// configurations.
+/// Where an ensemble member keeps the state outside its log: snapshots, epochs and configurations.
 #[derive(Clone, Debug)]
 pub struct JournalFiles<D> {
     /// The disk.
     pub disk: D,
     /// The directories of snapshots, epoch files and logs.
     pub dirs: Dirs,
-    /// How to read records, when some are to be removed.
+    /// How to read records during truncation.
     pub read: ReadOptions,
-    /// Where texts go; without it they are in the data directory under their names.
+    /// Where engine texts are stored. If `None`, each is a file with its name in the data
+    /// directory.
     pub texts: Option<Arc<dyn Texts>>,
 }
 
@@ -78,28 +78,28 @@ impl<D: Disk> JournalFiles<D> {
     }
 }
 
-/// Keeps the texts of a member's engine, such as the configuration, where the host wants them.
+/// Stores an engine's texts, such as the configuration, in a location that the host chooses.
 pub trait Texts: fmt::Debug + Send + Sync {
-    /// Writes a text durably, in place of an earlier one with this name. `None` removes it.
+    /// Writes a text durably, replacing any earlier text with this name. `None` removes it.
     ///
     /// # Errors
     /// If the disk failed.
     fn keep(&self, name: &'static str, text: Option<&str>) -> Result<(), Error>;
 }
 
-/// How far a [`Recorder`] is.
+/// The durability progress of a [`Recorder`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Progress {
     /// Everything is durable up to here.
     Durable(Lsn),
-    /// Nothing new is durable.
+    /// No new record has become durable.
     Idle,
 }
 
-/// Work that may take long, and is done on another thread while the journal goes on.
+/// Slow background work that runs on another thread while the journal continues.
 #[derive(Debug)]
 pub enum Chore<D> {
-    /// Reserve space for the next records.
+    /// Preallocate space for the next records.
     Ahead(AheadPlan),
     /// Remove files that are no longer needed.
     Removal(Removal<D>),
@@ -108,9 +108,9 @@ pub enum Chore<D> {
 /// The result of a [`Chore`].
 #[derive(Debug)]
 pub enum ChoreDone<F> {
-    /// The space, or why none could be reserved. Without it the log is only slower.
+    /// The preallocated space, or the error. Without preallocation the log is only slower.
     Ahead(Result<Ahead<F>, Error>),
-    /// How many files were removed, or why not.
+    /// The number of files removed, or the error.
     Removal(Result<u64, Error>),
 }
 
@@ -125,27 +125,28 @@ impl<D: Disk> Chore<D> {
 }
 
 impl<D: Disk> Recorder<D> {
-    /// The records of a server alone, which has only entries, on `log`.
+    /// A recorder for a standalone server, which writes only entries, to `log`.
     #[must_use]
     pub fn new(log: TxnLog<D>) -> Recorder<D> {
         Recorder::on(Store::Txns(Box::new(Txns::new(log, None))))
     }
 
-    /// The records of a member over ZooKeeper's files: entries, and what it promises other members.
+    /// A recorder for a member that uses ZooKeeper's files. It writes entries and the member's
+    /// promises to other members.
     #[must_use]
     pub fn of_member(log: TxnLog<D>, files: JournalFiles<D>) -> Recorder<D> {
         Recorder::on(Store::Txns(Box::new(Txns::new(log, Some(files)))))
     }
 
-    /// The records of a member whose engine keeps slots, on the journal that its recovery has
-    /// found.
+    /// A recorder for a member whose engine keeps slots. It writes to the journal that recovery has
+    /// opened.
     #[must_use]
     pub fn of_slots(journal: storage::journal::Journal<D>, files: JournalFiles<D>) -> Recorder<D> {
         Recorder::on(Store::Slots(Box::new(Slots::new(journal, files))))
     }
 
-    /// The records of an observer that keeps nothing on its disk but configurations. They count as
-    /// durable with the next commit, because nobody rests on what an observer has: see
+    /// A recorder for an observer that stores only configurations on disk. Its records count as
+    /// durable at the next commit, because no guarantee depends on an observer's data: see
     /// [`crate::begin_in_memory`].
     #[must_use]
     pub fn of_memory(files: JournalFiles<D>) -> Recorder<D> {
@@ -156,14 +157,14 @@ impl<D: Disk> Recorder<D> {
         Recorder { store, appended: Lsn::ZERO, syncing: None, durable: Lsn::ZERO }
     }
 
-    /// Performs an output if it is for the journal, and returns it if not.
+    /// Performs an output if it is for the journal, and returns it otherwise.
     ///
     /// # Errors
-    /// If the disk failed. The member must then get [`crate::Input::DiskFailed`], and the journal
-    /// cannot be used any more.
+    /// If the disk failed. The host must then report [`crate::Input::DiskFailed`], and the journal
+    /// is unusable.
     ///
     /// # Panics
-    /// If it is for another engine's journal.
+    /// If the output is for another engine's journal.
     pub fn perform(&mut self, output: Output) -> Result<Option<Output>, Error> {
         let performed = match &mut self.store {
             Store::Txns(txns) => txns.perform(output)?,
@@ -178,14 +179,13 @@ impl<D: Disk> Recorder<D> {
         Ok(None)
     }
 
-    /// Replaces everything on the disk by a tree that another member has sent, its snapshot first.
-    /// What is durable of later positions is void, and so is the log that led to the old tree.
-    /// Nothing of the old tree may be written after that.
+    /// Replaces everything on disk with a tree received from another member, writing its snapshot
+    /// first. Durable records at later positions become invalid, and so does the log that led to
+    /// the old tree. Nothing from the old tree may be written afterwards.
     ///
     /// # Errors
-    /// If the disk fails. The member must then get [`crate::Input::DiskFailed`], and the journal
-    /// cannot be used any more. The next start finds the received tree, or an earlier state of the
-    /// old one.
+    /// If the disk fails. The host must then report [`crate::Input::DiskFailed`], and the journal
+    /// is unusable. The next start finds the received tree, or an earlier state of the old tree.
     ///
     /// # Panics
     /// If this is the journal of a standalone server.
@@ -214,28 +214,27 @@ impl<D: Disk> Recorder<D> {
         }
     }
 
-    /// Whether there are records that neither are durable nor belong to the sync under way.
+    /// Whether any records are neither durable nor covered by the sync in progress.
     #[must_use]
     pub fn is_dirty(&self) -> bool {
         self.appended > self.syncing.unwrap_or(self.durable)
     }
 
-    /// Whether a sync is under way on another thread.
+    /// Whether a sync is in progress on another thread.
     #[must_use]
     pub fn is_syncing(&self) -> bool {
         self.syncing.is_some()
     }
 
-    /// Writes everything that was appended, and returns the job that syncs it. Another thread
-    /// performs the job, and its result goes to [`Recorder::end_sync`]. `None` if everything is
-    /// durable already.
+    /// Writes all appended records and returns the job that syncs them, or `None` if everything is
+    /// already durable. Another thread performs the job; pass its result to [`Recorder::end_sync`].
     ///
     /// # Errors
-    /// If not everything is certainly written. It is never tried again, with the exception that
-    /// [`Recorder::commit`] names.
+    /// If the records may not all have been written. The write is never retried, with the exception
+    /// described at [`Recorder::commit`].
     ///
     /// # Panics
-    /// If a job is under way.
+    /// If a sync job is in progress.
     pub fn begin_sync(&mut self) -> Result<Option<SyncJob<D::File>>, Error> {
         assert!(self.syncing.is_none(), "one sync at a time");
         let job = match &mut self.store {
@@ -250,30 +249,32 @@ impl<D: Disk> Recorder<D> {
         Ok(job)
     }
 
-    /// Takes the result of the job.
+    /// Takes the result of the sync job.
     ///
     /// # Errors
-    /// If its records are not certain to be durable. It is never tried again.
+    /// If the job's records may not be durable. The sync is never retried.
     pub fn end_sync(&mut self, done: SyncDone<D::File>) -> Result<Progress, Error> {
         match &mut self.store {
             Store::Txns(txns) => txns.log.end_sync(done)?,
             Store::Slots(slots) => drop(slots.journal.end_sync(done)?),
             Store::Memory(_) => {}
         }
-        // An output that was performed meanwhile may have made more durable than the job covers.
+        // An output performed in the meantime may have made more records durable than the job
+        // covers.
         self.durable = self.syncing.take().unwrap_or(self.durable);
         Ok(Progress::Durable(self.durable))
     }
 
-    /// Makes everything durable that was appended, with one write and one sync.
+    /// Makes all appended records durable, with one write and one fsync.
     ///
     /// # Errors
-    /// If that is not certain. It is never tried again, because after a failed sync the system may
-    /// have dropped the data and report success the next time. The exception is an error that [may
-    /// pass](storage::Error::may_pass): then nothing was done, and the next commit does it.
+    /// If the records may not be durable. The commit is never retried, because after a failed fsync
+    /// the system may have dropped the data and report success the next time. The exception is a
+    /// [transient error](storage::Error::may_pass): then nothing was written, and the next commit
+    /// tries again.
     ///
     /// # Panics
-    /// If a job is under way.
+    /// If a sync job is in progress.
     pub fn commit(&mut self) -> Result<Progress, Error> {
         assert!(self.syncing.is_none(), "the sync under way ends first");
         if !self.is_dirty() {
@@ -288,14 +289,13 @@ impl<D: Disk> Recorder<D> {
         Ok(Progress::Durable(self.durable))
     }
 
-    /// Everything is durable up to here.
+    /// The last durable record.
     #[must_use]
     pub fn durable(&self) -> Lsn {
         self.durable
     }
 
-    /// The next work for another thread, if there is any. Its result goes to
-    /// [`Recorder::chore_done`].
+    /// The next background task, if any. Pass its result to [`Recorder::chore_done`].
     pub fn next_chore(&mut self) -> Option<Chore<D>> {
         match &mut self.store {
             Store::Txns(txns) => txns.log.plan_ahead().map(Chore::Ahead),
@@ -304,7 +304,7 @@ impl<D: Disk> Recorder<D> {
         }
     }
 
-    /// Takes the result of such work.
+    /// Takes the result of a background task.
     ///
     /// # Errors
     /// If the disk failed. The journal cannot be used any more.
@@ -320,8 +320,8 @@ impl<D: Disk> Recorder<D> {
         Ok(())
     }
 
-    /// Whether the next commit needs a file that another thread is preparing. It is better to wait
-    /// for that than to prepare a second one.
+    /// Whether the next commit needs a file that another thread is preparing. Waiting for that file
+    /// is better than preparing a second one.
     #[must_use]
     pub fn awaits_space(&self) -> bool {
         match &self.store {
@@ -331,11 +331,11 @@ impl<D: Disk> Recorder<D> {
         }
     }
 
-    /// Ends the files, and gives back space that was reserved and not used. For a process that
-    /// ends: nothing can be written after it. No sync may be under way.
+    /// Closes the files and releases unused preallocated space. Call it at shutdown: nothing can be
+    /// written afterwards. No sync may be in progress.
     ///
     /// # Errors
-    /// If the disk fails. Nothing is lost: the next start does what was left.
+    /// If the disk fails. No data is lost, and the next start finishes the cleanup.
     pub fn close(&mut self) -> Result<(), Error> {
         match &mut self.store {
             Store::Txns(txns) => txns.log.close(),

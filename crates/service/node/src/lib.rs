@@ -1,18 +1,24 @@
-//! One member: the service and its engine as one [`Machine`](base::Machine), and what a host needs
-//! around it.
+//! One ensemble member: the ZooKeeper service and its replication engine combined into one
+//! [`Machine`](base::Machine), plus the helpers that a host needs to run it.
 //!
-//! A host, which is the server or the simulator, has these duties:
+//! The host (the server or the simulator) has these duties:
 //! - It recovers the data directory ([`recover_member`], [`recover_slots`], or [`recover`] for a
-//!   server alone), keeps the tree behind [`Shared`], and starts a [`Member`] on it.
-//! - It gives the member one [`Input`] at a time, and performs all [`Output`]s in order before the
-//!   next.
-//! - It hands records to a [`Recorder`], commits them, and reports what is durable.
-//! - It takes snapshots step by step with a [`SnapshotTask`], while the member goes on.
-//! - It sends the tree to another member with a [`SnapshotSender`]; the member itself has the
-//!   [`SnapshotReceiver`] for one that arrives.
+//!   standalone server), shares the tree through [`Shared`], and starts a [`Member`] on it.
+//! - It passes the member one [`Input`] at a time, and performs all [`Output`]s in order before the
+//!   next input.
+//! - It passes records to a [`Recorder`], commits them, and reports which are durable.
+//! - It takes snapshots incrementally with a [`SnapshotTask`], while the member keeps running.
+//! - It sends the tree to another member with a [`SnapshotSender`]. The member itself runs the
+//!   [`SnapshotReceiver`] for an incoming tree.
 //!
-//! The engine is chosen by [`EngineConfig`]. A server alone has one, too, which only numbers its
-//! own writes.
+//! [`EngineConfig`] selects the engine. A standalone server has an engine too, which only numbers
+//! its own writes.
+//!
+//! # Invariants
+//!
+//! - A member never applies a transaction before it is durable.
+//! - During a [`migration`], either the old data or the migrated data is valid, never both and
+//!   never neither.
 
 mod checkpoint;
 mod contract;
@@ -57,6 +63,6 @@ pub use wire::quorum::{PeerState, Status};
 #[deprecated(note = "renamed to `Recorder`")]
 pub type Journal<D> = Recorder<D>;
 
-/// What a member does at a moment.
+/// A member's current role.
 #[deprecated(note = "renamed to `PeerState`")]
 pub type Role = PeerState;

@@ -1,10 +1,11 @@
-//! The member: the service ([`Keeper`]) and the engine as one machine.
+//! The member: the service ([`Keeper`]) and the engine as one state machine.
 //!
-//! Proposals and messages of the service go to the engine. What the engine delivers waits in a
-//! queue, `gated`, until the record that it needs is durable on this server's disk. Then it is
-//! applied while nobody can read the tree ([`Shared::write`]), and replies and watch events reach
-//! the connections before that section ends: no client can read a change before those that watch it
-//! are notified. Invariant: nothing is applied before the record that it waits for is durable.
+//! The service's proposals and messages go to the engine. The engine's deliveries wait in a queue,
+//! `gated`, until the record that they depend on is durable on this server's disk. They are then
+//! applied while readers are locked out of the tree ([`Shared::write`]). Replies and watch events
+//! reach the connections before that critical section ends, so no client can read a change before
+//! its watchers are notified. Invariant: nothing is applied before the record that it depends on is
+//! durable.
 
 mod gates;
 mod perform;
@@ -42,36 +43,36 @@ pub struct Config {
     pub engine: EngineConfig,
     /// How to build a tree that another member sends.
     pub tree: tree::Config,
-    /// The longest string or buffer, in bytes, in a tree that another member sends.
+    /// The maximum size in bytes of a string or buffer in a tree that another member sends.
     pub field_size_max: usize,
 }
 
-/// What a member finds on its disk, beside the tree.
+/// The state that a member recovers from disk, apart from the tree.
 #[derive(Clone, Debug, Default)]
 pub struct Start {
-    /// Whether entries were replayed: then a snapshot is taken soon, so that the next start has
-    /// less to do.
+    /// Whether log entries were replayed. If so, a snapshot is taken soon to shorten the next
+    /// start.
     pub replayed: bool,
-    /// The largest epoch that the member promised to follow; 0 on a server alone.
+    /// The highest epoch that the member promised to follow; 0 on a standalone server.
     pub accepted_epoch: i64,
-    /// The epoch whose initial history the member has; 0 on a server alone.
+    /// The epoch whose initial history the member has; 0 on a standalone server.
     pub current_epoch: i64,
-    /// The last entries of its log, without a gap.
+    /// The last entries of the member's log, without gaps.
     pub recent: Vec<(Zxid, Item)>,
-    /// Whether its database is lost. It may have forgotten what it acknowledged, so it must not
-    /// vote before it has another member's state.
+    /// Whether the member's database was lost. It may have forgotten writes that it acknowledged,
+    /// so it must not vote until it has another member's state.
     pub is_lost: bool,
-    /// What an engine with a journal keeps there; empty under another one.
+    /// The journal contents of an engine that has a journal; empty for other engines.
     pub log: Log,
 }
 
-/// One member: see the top of this file.
+/// One ensemble member: the service and its engine as one state machine.
 #[derive(Debug)]
 pub struct Member<S> {
     shared: S,
     keeper: Keeper,
     engine: Box<dyn MemberEngine>,
-    /// What the engine puts into its order.
+    /// Whether the engine orders transactions or requests.
     order: Order,
     checkpoint: Checkpoint,
     gated: VecDeque<Gated>,
@@ -80,13 +81,13 @@ pub struct Member<S> {
     sends: Sends,
     durable: Lsn,
     snapshots: Snapshots,
-    /// Whether a snapshot is taken as soon as `settled` is true.
+    /// Whether to take a snapshot as soon as `settled` is true.
     snapshot_wanted: bool,
-    /// Whether everything in the tree is certain to be decided. It is not after a start, until the
-    /// member has found its role: then the end of its log may turn out to be void.
+    /// Whether everything in the tree is known to be committed. This is false after a start until
+    /// the member has a role, because the tail of its log may still be discarded.
     settled: bool,
     transfer: Transfer,
-    /// A configuration that an entry has brought, until the host is told to write it down.
+    /// A configuration from a log entry that the host has not yet been asked to persist.
     unwritten: Option<Membership>,
     /// The last record that the engine persisted.
     persisted: Lsn,
@@ -94,24 +95,26 @@ pub struct Member<S> {
     wall: WallTime,
     /// No session expires before this time.
     expiry_not_before: Time,
-    /// Requests that connections submitted while replies were delivered to them: a reply can let
-    /// the next request go on.
+    /// Requests that connections submitted while they received replies. A reply can unblock the
+    /// next request.
     follow_up: Submissions,
-    /// An empty batch, whose memory the host uses again.
+    /// An empty batch whose allocation the host reuses.
     spare: Submissions,
-    /// What the service has for the engine and for other members.
+    /// The service's pending output for the engine and for other members.
     outgoing: Outgoing,
-    /// Messages of replicas that the service has not handled, because it is not the primary yet.
+    /// Messages from replicas that the service has not handled yet, because it is not yet the
+    /// primary.
     messages: Vec<Message>,
     engine_out: Vec<broadcast::Output>,
     events: Vec<Event>,
 }
 
 impl<S: Shared> Member<S> {
-    /// Starts the member on a recovered tree, which `shared` holds. `out` takes its first outputs.
+    /// Starts the member on a recovered tree, which `shared` holds. Its first outputs are appended
+    /// to `out`.
     ///
     /// # Errors
-    /// If the engine cannot go on with what it kept on the disk.
+    /// If the engine cannot continue from its state on disk.
     #[allow(clippy::too_many_arguments)]
     pub fn recover(
         shared: S,
@@ -142,7 +145,7 @@ impl<S: Shared> Member<S> {
         })?;
         let order = engine.order();
         if order == Order::Requests {
-            // Requests that are replayed over later changes would not do the same again.
+            // Replaying requests over a fuzzy snapshot would give different results.
             shared.write(|tree, _, _| tree.walk_exactly());
         }
         let mut member = Member {
@@ -182,14 +185,15 @@ impl<S: Shared> Member<S> {
         &self.keeper
     }
 
-    /// Lets no session expire before this time. A host that could not read its clients' bytes for a
-    /// while needs this, or it would end sessions whose pings lie unread.
+    /// Prevents sessions from expiring before this time. A host that could not read from its
+    /// clients for a while must call this, or it would expire sessions whose pings are still
+    /// unread.
     pub fn hold_expiry(&mut self, until: Time) {
         self.expiry_not_before = until;
     }
 
-    /// The oracle of two servers (`oraclePath`) has said whether this one may go on without the other.
-    /// The host says so when it starts, and when that changes.
+    /// Reports whether the oracle of a two-server ensemble (`oraclePath`) lets this server continue
+    /// without the other. The host calls this at startup and whenever the answer changes.
     pub fn oracle_says(
         &mut self,
         now: Time,
@@ -202,9 +206,10 @@ impl<S: Shared> Member<S> {
         self.take_events(out);
     }
 
-    /// Leaves what is decided unapplied until [`Member::apply_deferred`], so that the host can first send
-    /// and sync what follows from the next inputs. It pays where members pass a token: while one of them
-    /// applies with the token in hand, all others wait. A new view ends it, too.
+    /// Defers applying committed entries until [`Member::apply_deferred`], so that the host can
+    /// first send and sync the results of the next inputs. This helps when members pass a token:
+    /// while the token holder applies entries, all other members wait. A new view also ends the
+    /// deferral.
     pub fn defer_applying(&mut self) {
         self.defers = true;
     }
@@ -215,7 +220,7 @@ impl<S: Shared> Member<S> {
         self.defers
     }
 
-    /// Applies what was deferred, and from now on everything at once.
+    /// Applies the deferred entries and ends the deferral.
     pub fn apply_deferred(&mut self, now: Time, wall: WallTime, out: &mut Vec<Output>) {
         if std::mem::take(&mut self.defers) && !self.gated.is_empty() {
             self.engine_told(now, wall, out);
@@ -267,7 +272,7 @@ impl<S: Shared> Member<S> {
             let Member { shared, keeper, outgoing, .. } = self;
             shared.with_clients(|tree, clients| keeper.expire(tree, now, wall, clients, outgoing));
         }
-        self.show_followed(); // a ring has no event for a change of its members
+        self.show_followed(); // a ring has no event for a membership change
         self.follow_files(now);
         self.told(now, wall, broadcast::Input::TimerExpired, out);
     }
@@ -279,11 +284,11 @@ impl<S: Shared> Member<S> {
         self.engine_told(now, wall, out);
     }
 
-    /// Has the service handle what the engine has just put out.
+    /// Lets the service handle the engine's latest outputs.
     fn engine_told(&mut self, now: Time, wall: WallTime, out: &mut Vec<Output>) {
         self.wall = wall;
         self.settle(now, out);
-        // Replicas' messages may arrive before this member has applied everything that makes it the
+        // Messages from replicas may arrive before this member has applied enough to become the
         // primary. They wait until then.
         while self.keeper.is_primary() {
             let mut messages = self.keeper.freed();
@@ -302,12 +307,12 @@ impl<S: Shared> Member<S> {
     }
 
     /// Passes proposals and messages from the service to the engine, and deliveries from the engine
-    /// to the service, until neither has more for now.
+    /// to the service, until both are idle.
     fn settle(&mut self, now: Time, out: &mut Vec<Output>) {
         loop {
             if self.order == Order::Requests {
-                // Before anything else is proposed: a new view voids what was proposed before it, and
-                // nothing that comes behind.
+                // Do this before proposing anything else: a new view voids the proposals made
+                // before it, but not those made after it.
                 self.perform_engine(now, out);
                 self.keeper.keep_time(self.engine.keeps_time(), now);
             }
@@ -331,7 +336,7 @@ impl<S: Shared> Member<S> {
         }
     }
 
-    /// Lets frames and deliveries go on that waited for records up to `upto`.
+    /// Releases the frames and deliveries that waited for records up to `upto`.
     fn durable(&mut self, now: Time, upto: Lsn, wall: WallTime, out: &mut Vec<Output>) {
         self.durable = self.durable.max(upto);
         let leave = |link, sent| {
@@ -344,7 +349,7 @@ impl<S: Shared> Member<S> {
         self.told(now, wall, broadcast::Input::Durable { upto }, out);
     }
 
-    /// Prepares the requests that replies made connections submit.
+    /// Prepares the requests that connections submitted in response to replies.
     fn follow_up(&mut self, now: Time, wall: WallTime, out: &mut Vec<Output>) {
         if !self.follow_up.is_empty() {
             let submissions = std::mem::take(&mut self.follow_up);
@@ -352,7 +357,7 @@ impl<S: Shared> Member<S> {
         }
     }
 
-    /// Answers those who have asked for a change of the members, when it has ended.
+    /// Responds to the clients that requested a reconfiguration, once it is complete.
     fn members_changed(&mut self) {
         if self.keeper.awaits_members() && self.engine.has_reconfigured() {
             self.keeper.members_changed();
@@ -390,18 +395,18 @@ impl<S: Shared> Member<S> {
 }
 
 impl<S: Shared> Member<S> {
-    /// Whether the members that decide are those that the last change has named. Until then those before
-    /// it are needed as well.
+    /// Whether the last reconfiguration is complete, so that only the new members vote. Until then
+    /// the old members are needed as well.
     pub fn has_reconfigured(&self) -> bool {
         self.engine.has_reconfigured()
     }
 
-    /// What its ring of members has counted; `None` over another engine.
+    /// The metrics of the Totem ring, or `None` with another engine.
     pub fn ring(&self) -> Option<totem::Figures> {
         self.engine.ring()
     }
 
-    /// What this member's log holds: transactions, or requests.
+    /// Whether this member's log holds transactions or requests.
     pub fn order(&self) -> Order {
         self.order
     }
@@ -416,14 +421,14 @@ impl<S: Shared> Member<S> {
     }
 }
 
-/// For hosts that follow the transactions over an engine that orders requests.
+/// For hosts that track the transactions when the engine orders requests.
 impl<S: Shared> Member<S> {
-    /// Keeps the transactions that requests come to from now on, until they are taken.
+    /// From now on, keeps the transactions that requests produce until they are taken.
     pub fn keep_transactions(&mut self) {
         self.keeper.keep_transactions();
     }
 
-    /// The transactions that were applied since the last call, in their order.
+    /// The transactions applied since the last call, in order.
     pub fn take_transactions(&mut self) -> Vec<(Zxid, Item)> {
         self.keeper.take_transactions()
     }
@@ -475,8 +480,9 @@ impl<S: Shared> Machine for Member<S> {
     }
 }
 
-/// What a change of the members is checked against. Over an engine that orders requests every member
-/// checks it when it is delivered, and needs no more than the configuration in force.
+/// The membership state against which a reconfiguration is validated. If the engine orders
+/// requests, every member validates the request on delivery, and needs only the current
+/// configuration.
 fn members(engine: &dyn MemberEngine) -> Option<Members> {
     match engine.order() {
         Order::Transactions => engine.members(),

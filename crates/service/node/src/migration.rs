@@ -1,19 +1,23 @@
-//! Moves a stopped member's data from one engine to another. The tree, its sessions and its access
-//! lists stay as they are.
+//! Migrates a stopped member's data from one engine to another. The tree, its sessions and its ACLs
+//! are unchanged.
 //!
-//! To Raft, the move writes a snapshot of everything that ZooKeeper's files hold, and a journal
-//! whose log begins after that. The last zxid becomes both the index and the position of this
-//! beginning, and its epoch becomes the term. So members with the same state get the same beginning
-//! and the same number of their history (`raft::HISTORY`), and accept each other.
+//! A migration to Raft writes a snapshot of everything in ZooKeeper's files, and a journal whose
+//! log begins after that snapshot. The last zxid becomes both the index and the position of the
+//! log's base, and its epoch becomes the term. Members with the same state therefore get the same
+//! base and the same history number (`raft::HISTORY`), and accept each other.
 //!
-//! To ZooKeeper's files, the move writes a snapshot of everything that Raft's hold, including
-//! entries that are not decided yet. The new epoch is the last term or the epoch of the last zxid,
-//! whichever is later, so that an election prefers the member that Raft's would. In both directions
-//! the whole log of a stopped member counts as its history.
+//! A migration to ZooKeeper's files writes a snapshot of everything in Raft's files, including
+//! uncommitted entries. The new epoch is the last term or the epoch of the last zxid, whichever is
+//! higher, so that an election prefers the same member as Raft would. In both directions, a stopped
+//! member's whole log counts as its history.
 //!
-//! The old data is only read, and is moved aside when the new data is durable. A note on the disk
-//! (`note`) says how far a move has come, for the next start and for a repeated move. Guarantee:
-//! after a crash at any point either the old or the new data counts, complete, and never both.
+//! The old data is only read, and is moved aside once the new data is durable. A marker file
+//! (`note`) records the migration's progress for the next start and for a retry.
+//!
+//! # Invariants
+//!
+//! - After a crash at any point, either the old data or the new data is valid and complete, never
+//!   both and never neither.
 
 mod frozen;
 mod history;
@@ -23,7 +27,7 @@ mod source;
 mod target;
 #[cfg(test)]
 #[path = "../../node/src/testing.rs"]
-#[allow(dead_code)] // what only the other crate's tests need
+#[allow(dead_code)] // parts are used only by other tests
 mod testing;
 #[cfg(test)]
 mod tests;
@@ -44,22 +48,22 @@ use storage::journal::Options;
 use storage::{Disk, RecoveryOptions};
 use wire::quorum::Membership;
 
-/// The configuration of a move.
+/// The configuration of a migration.
 #[derive(Clone, Debug)]
 pub struct Migration {
     /// The directories in which this member keeps its data.
     pub dirs: EngineDirs,
-    /// This member's number.
+    /// This member's id.
     pub me: NodeId,
-    /// The cluster, as it is written in its journals.
+    /// The cluster id, as stored in its journals.
     pub cluster: [u8; 16],
-    /// The members of the configuration file. They count if the tree names no others.
+    /// The members in the configuration file. They apply if the tree holds no membership.
     pub initial: Membership,
     /// How the old data is read.
     pub recovery: RecoveryOptions,
     /// How the tree is built.
     pub tree: tree::Config,
-    /// The settings of the members' service, by which requests are worked out.
+    /// The service settings with which requests are executed.
     pub keeper: Arc<keeper::Config>,
     /// How snapshots are written.
     pub snapshot: SnapshotOptions,
@@ -67,30 +71,31 @@ pub struct Migration {
     pub journal: Options,
 }
 
-/// The result of a move.
+/// The result of a migration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Moved {
-    /// How far the moved data was; `None` if an earlier call had written everything, and this one
-    /// only had to end the move.
+    /// A summary of the migrated data. `None` if an earlier call had written everything and this
+    /// call only had to finish the migration.
     pub standing: Option<Standing>,
-    /// The directories in which the old data is now.
+    /// The directories that now hold the old data.
     pub set_aside: Vec<PathBuf>,
 }
 
-/// Why the data was not moved. Nothing was changed, or a note lets the next call go on.
+/// Why the data was not migrated. Either nothing was changed, or a marker file lets the next call
+/// resume.
 #[derive(Debug, thiserror::Error)]
 pub enum MigrateError {
-    /// There is nothing to move.
+    /// There is no data to migrate.
     #[error(
         "{}: no data of engine={engine}: name the dataDir of a member that has it", dir.display()
     )]
     NoData {
-        /// The directory where it should be.
+        /// The directory where the data was expected.
         dir: PathBuf,
-        /// The name of the engine, or of several.
+        /// The name of the expected engine, or of several.
         engine: String,
     },
-    /// The data belongs to the wanted engine already.
+    /// The data already belongs to the target engine.
     #[error("{}: the data here is of engine={engine} already: nothing is to be moved", dir.display())]
     AlreadyThere {
         /// The directory of its snapshots.
@@ -98,18 +103,18 @@ pub enum MigrateError {
         /// The engine whose data it is.
         engine: EngineKind,
     },
-    /// The directories of the new data are not empty.
+    /// The target directories are not empty.
     #[error(
         "{}: there are files of engine={engine} already: if they are not to count, move them away \
          and call this again", dir.display()
     )]
     TargetInUse {
-        /// The directory with files in it.
+        /// The directory that is not empty.
         dir: PathBuf,
         /// The engine whose data it is.
         engine: EngineKind,
     },
-    /// There is data of two engines, and no note says which counts.
+    /// Data of two engines exists, and no marker file says which is valid.
     #[error(
         "here is data of engine={}, in {}, and of engine={}, in {}: move away what is not to count",
         .0[0].0, .0[0].1.display(), .0[1].0, .0[1].1.display()
@@ -123,9 +128,9 @@ pub enum MigrateError {
     OtherMember {
         /// The directory of the journal.
         dir: PathBuf,
-        /// The member that the journal names.
+        /// The member id recorded in the journal.
         found: u64,
-        /// This member.
+        /// This member's id.
         me: u64,
     },
     /// The journal belongs to another cluster.
@@ -134,8 +139,8 @@ pub enum MigrateError {
         .0.display()
     )]
     OtherCluster(PathBuf),
-    /// The member has lost its data once. Its log may lack entries that it acknowledged, so it must
-    /// not count as history.
+    /// The member lost its data in the past. Its log may lack entries that it acknowledged, so the
+    /// log must not count as history.
     #[error(
         "{}: this member has lost its data once, and its log may lack what others were promised: \
          take the data of another one with --from-data", .0.display()
@@ -147,13 +152,13 @@ pub enum MigrateError {
          take another member's data", .0.display()
     )]
     Incomplete(PathBuf),
-    /// The tree of another member was only partly installed when the server stopped.
+    /// Another member's tree was only partly installed when the server stopped.
     #[error(
         "{}: a state that came from a leader is not wholly in place: start the server, let it join \
          its ensemble, stop it, and call this again", .0.display()
     )]
     HalfInstalled(PathBuf),
-    /// The log leads to another tree than the digests in it say.
+    /// Replaying the log gives a tree that does not match the log's digests.
     #[error(
         "{}: the tree does not have the digest that the log says, {mismatches} times: its data is damaged; \
          take another member's with --from-data", dir.display()
@@ -172,10 +177,10 @@ pub enum MigrateError {
         /// The zxid of the entry.
         at: Zxid,
     },
-    /// Raft's term is too high for one of ZooKeeper's epochs.
+    /// Raft's term is too high for a ZooKeeper epoch.
     #[error("term {0} is too high for an epoch of ZooKeeper's")]
     Term(u64),
-    /// The members have groups or weights, which only ZooKeeper's own protocol knows.
+    /// The membership has groups or weights, which only ZAB supports.
     #[error("there are groups or weights, which this engine does not know: remove them first")]
     Groups,
     /// The old data cannot be recovered.
@@ -187,21 +192,21 @@ pub enum MigrateError {
 }
 
 impl Migration {
-    /// Reads which engine's data counts here, and how far it is. Writes nothing.
+    /// Determines which engine's data is valid here, and summarizes it. Writes nothing.
     ///
     /// # Errors
-    /// If there is no data, or something is wrong with it.
+    /// If there is no data, or the data is invalid.
     pub fn check<D: Disk>(&self, disk: &D) -> Result<Standing, MigrateError> {
         let engine = self.dirs.in_force(disk)?.ok_or_else(|| self.dirs.no_data(None))?;
         Ok(self.source(disk, engine, None, Reading::Whole)?.standing)
     }
 
-    /// Moves data to the engine `to`: this member's own, or with `from` that in a copy of another
-    /// member's `dataDir`. It may be of any other engine.
+    /// Migrates data to the engine `to`. The source is this member's own data or, with `from`, a
+    /// copy of another member's `dataDir`. It may belong to any other engine.
     ///
     /// # Errors
-    /// [`MigrateError`] says why not. After an error of the disk, call this again: it goes on from
-    /// the note.
+    /// [`MigrateError`] gives the reason. After a disk error, call this again: it resumes from the
+    /// marker file.
     pub fn run<D: Disk>(
         &self,
         disk: &D,
@@ -216,8 +221,8 @@ impl Migration {
                     return Ok(Moved { standing: None, set_aside });
                 }
             } else {
-                // An earlier move was interrupted before its data counted. What it has left is
-                // removed.
+                // An earlier migration was interrupted before its data became valid. Remove its
+                // leftovers.
                 target::clear(disk, &self.dirs.of(note.to))?;
                 self.dirs.take_note(disk, None)?;
             }
@@ -254,12 +259,12 @@ impl Migration {
                 target::write_journal(disk, dirs, (rules, registers), journal, source)?;
             }
         }
-        // The new data counts as soon as its snapshot is there, so that is written last.
+        // The new data is valid as soon as its snapshot exists, so the snapshot is written last.
         target::write_tree(disk, dirs, source, self.snapshot)?;
         Ok(())
     }
 
-    /// Moves the old data aside, and removes the note.
+    /// Moves the old data aside and removes the marker file.
     fn finish<D: Disk>(&self, disk: &D, note: Note) -> Result<Vec<PathBuf>, MigrateError> {
         let mut set_aside = Vec::new();
         for old in EngineKind::ALL.into_iter().filter(|old| *old != note.to) {

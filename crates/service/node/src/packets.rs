@@ -1,14 +1,14 @@
-//! Cuts messages between the services of two members into packets.
+//! Splits messages between the services of two members into packets.
 //!
 //! A service writes several packets into one message. An engine that carries whole messages
-//! delivers them so; ZAB, which speaks ZooKeeper's protocol, delivers packet by packet. After this
-//! cut the service need not know the difference.
+//! delivers them unsplit; ZAB, which speaks ZooKeeper's protocol, delivers one packet at a time.
+//! Splitting here hides that difference from the service.
 
 use bytes::Bytes;
 use wire::quorum::packet_len;
 
-/// The packets of a message. Bytes that cannot be cut come last and unchanged, and the service
-/// refuses them.
+/// The packets of a message. Bytes that cannot be split are returned last and unchanged, and the
+/// service rejects them.
 pub(crate) fn packets(mut message: Bytes) -> impl Iterator<Item = Bytes> {
     std::iter::from_fn(move || {
         if message.is_empty() {

@@ -1,27 +1,26 @@
-//! The last entries of the log, kept in memory. A leader sends them to a member that missed only a
-//! few, in place of a snapshot.
+//! The last log entries, kept in memory. A leader sends them instead of a snapshot to a member that
+//! missed only a few.
 
 use base::Zxid;
 use broadcast::Item;
 use std::collections::VecDeque;
 
-/// How many of the last entries stay in memory. With more of them, a member that was away for
-/// longer can catch up without a snapshot.
+/// How many of the last entries stay in memory. Higher limits let a member that was down for longer
+/// catch up without a snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RecentLimits {
-    /// The most entries (`zookeeper.commitLogCount`).
+    /// The maximum number of entries (`zookeeper.commitLogCount`).
     pub entries: usize,
-    /// The most bytes of all of them.
+    /// The maximum total size of the entries, in bytes.
     pub bytes: usize,
 }
 
 impl RecentLimits {
-    /// No entries: a server alone has no other member to send them to.
+    /// No entries: a standalone server has no other member to send them to.
     pub const NONE: RecentLimits = RecentLimits { entries: 0, bytes: 0 };
 }
 
-/// The last entries. Invariant: their zxids rise, and no entry between the first and the last is
-/// missing.
+/// The last entries. Invariant: their zxids increase, and there are no gaps.
 #[derive(Debug)]
 pub(crate) struct Recent {
     limits: RecentLimits,
@@ -39,8 +38,8 @@ impl Recent {
         self.bytes = 0;
     }
 
-    /// Adds the next entry. The caller has refused gaps. An entry that was logged again counts
-    /// once.
+    /// Adds the next entry. The caller has already rejected gaps. An entry that was logged twice is
+    /// kept once.
     pub(crate) fn push(&mut self, at: Zxid, payload: &[u8]) {
         let is_old = self.entries.back().is_some_and(|(last, _)| at <= *last);
         if self.limits.entries == 0 || is_old {

@@ -1,4 +1,4 @@
-//! Recovers the tree from a data directory: for a start, or to go back to an earlier position.
+//! Recovers the tree from a data directory, at startup or to roll back to an earlier position.
 
 #[cfg(test)]
 mod tests;
@@ -18,44 +18,44 @@ use storage::{
 use tree::{Tree, TreeBuilder};
 use wire::{Acls, NodeRecord, TxnDigest, TxnRecord};
 
-/// What the recovery of a server alone has found.
+/// The result of recovering a standalone server.
 #[allow(missing_debug_implementations)]
 pub struct Recovered {
     /// The tree after the last transaction.
     pub tree: Tree,
-    /// What was found, for the log.
+    /// The files that were found, for the server's log.
     pub restored: Restored,
 }
 
-/// What the recovery of a member over ZooKeeper's files has found.
+/// The result of recovering a member that uses ZooKeeper's files.
 #[allow(missing_debug_implementations)]
 pub struct RecoveredMember {
     /// The tree after the last transaction.
     pub tree: Tree,
-    /// What was found, for the server's log. If its outcome is unknown, [`UNKNOWN_STATE`] explains
-    /// what that means.
+    /// The files that were found, for the server's log. If the outcome is unknown,
+    /// [`UNKNOWN_STATE`] explains what that means.
     pub restored: Restored,
-    /// What the engine begins with.
+    /// The engine's initial state.
     pub durable: Durable,
 }
 
-/// What a member of an ensemble has promised the others, and how far its history reaches.
+/// The epochs that an ensemble member has promised, and the end of its history.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Durable {
-    /// The highest epoch that it has promised to follow.
+    /// The highest epoch that the member has promised to follow.
     pub accepted: i64,
-    /// The epoch of the leader with which it last synchronized.
+    /// The epoch of the leader with which the member last synchronized.
     pub current: i64,
-    /// The last zxid of its history; -1 if nothing is known of it.
+    /// The last zxid of the member's history, or -1 if unknown.
     pub last: Zxid,
-    /// Whether it may have forgotten what it acknowledged. Then it must not vote, because the
-    /// ensemble could lose a decided write.
+    /// Whether the member may have forgotten writes that it acknowledged. If so, it must not vote,
+    /// because the ensemble could lose a committed write.
     pub is_lost: bool,
-    /// The last entries of its history, without a gap.
+    /// The last entries of the member's history, without gaps.
     pub recent: Vec<(Zxid, Item)>,
 }
 
-/// What to tell operators about a member whose outcome is unknown.
+/// The message for operators about a member whose recovery outcome is unknown.
 pub const UNKNOWN_STATE: &str = "there is no database here, or it was lost: this member does not \
                                  vote before it has synchronized with a leader, which it does by \
                                  itself. If the whole ensemble begins anew, make an empty file \
@@ -64,13 +64,13 @@ pub const UNKNOWN_STATE: &str = "there is no database here, or it was lost: this
 /// Why a member cannot start on its data.
 #[derive(Debug, thiserror::Error)]
 pub enum RecoverError {
-    /// The files cannot be read, or a snapshot's contents are no valid tree.
+    /// The files cannot be read, or a snapshot does not contain a valid tree.
     #[error(transparent)]
     Restore(#[from] RestoreError<tree::RestoreError>),
     /// The first snapshot of a new server, or an epoch, could not be written.
     #[error(transparent)]
     Storage(#[from] storage::Error),
-    /// The journal is undamaged, but its contents are nothing that this release writes.
+    /// The journal is undamaged, but this release cannot have written its contents.
     #[error("{}: {what} cannot be read: it was written by another release; migrate the data with \
              that release, or let this member join anew", dir.display())]
     Slots {
@@ -93,7 +93,7 @@ pub enum RecoverError {
         /// The position of the newest good snapshot.
         found: Zxid,
     },
-    /// The engine cannot go on with what it kept.
+    /// The engine cannot continue from its stored state.
     #[error(transparent)]
     Engine(#[from] replication::Corrupt),
     /// The engine cannot run with these members.
@@ -101,8 +101,8 @@ pub enum RecoverError {
     Members(#[from] raft::ConfigurationError),
 }
 
-/// Recovers the tree of a server alone. For a new server it also writes a first snapshot, because
-/// the next start would refuse a log without any.
+/// Recovers the tree of a standalone server. For a new server it also writes an initial snapshot,
+/// because the next start would refuse a log without one.
 ///
 /// # Errors
 /// [`RecoverError`] says what is wrong with the data, in which file, and what to do.
@@ -116,11 +116,12 @@ pub fn recover<D: Disk>(
     recover_telling(disk, dirs, options, tree, snapshot, &mut || {})
 }
 
-/// As [`recover`], and calls `snapshot_loaded` when a snapshot is loaded and the replay of the log
-/// begins. If that snapshot turns out to be bad, an older one is loaded, and it is called again.
+/// Like [`recover`], but calls `snapshot_loaded` when a snapshot has been loaded and log replay
+/// begins. If that snapshot turns out to be bad, an older one is loaded and the callback is called
+/// again.
 ///
 /// # Errors
-/// As [`recover`].
+/// As for [`recover`].
 pub fn recover_telling<D: Disk>(
     disk: &D,
     dirs: &Dirs,
@@ -138,12 +139,12 @@ pub fn recover_telling<D: Disk>(
     Ok(Recovered { tree, restored })
 }
 
-/// As [`recover_telling`], for a member over ZooKeeper's files. It also returns what the engine
-/// starts with. A member that has lost its database, or may have, is not taken for a new one, and
-/// no snapshot is written for it.
+/// Like [`recover_telling`], for a member that uses ZooKeeper's files. It also returns the engine's
+/// initial state. A member that has lost its database, or may have, is not treated as new, and no
+/// snapshot is written for it.
 ///
 /// # Errors
-/// As [`recover`].
+/// As for [`recover`].
 pub fn recover_member<D: Disk>(
     disk: &D,
     dirs: &Dirs,
@@ -155,7 +156,7 @@ pub fn recover_member<D: Disk>(
 ) -> Result<RecoveredMember, RecoverError> {
     let is_lost = storage::is_database_lost(disk, dirs)?;
     if !is_lost {
-        storage::mark_lost(disk, dirs, false)?; // before the restore takes `initialize`
+        storage::mark_lost(disk, dirs, false)?; // before the restore removes `initialize`
     }
     let create_database = options.create_database && !is_lost;
     let options = RecoveryOptions { create_database, ..options };
@@ -179,9 +180,10 @@ pub fn recover_member<D: Disk>(
     Ok(RecoveredMember { tree, restored, durable })
 }
 
-/// What an observer begins with that keeps no log ([`crate::Recorder::of_memory`]): an empty tree,
-/// whatever is on its disk. It fetches the whole state from the ensemble before it serves. As a
-/// member that may have forgotten something it does not vote, should it be a voter by now.
+/// The initial state of an observer that keeps no log ([`crate::Recorder::of_memory`]): an empty
+/// tree, regardless of what is on its disk. The observer fetches the whole state from the ensemble
+/// before it serves. It is marked as having lost its data, so it does not vote even if it has since
+/// become a voter.
 #[must_use]
 pub fn begin_in_memory(tree: tree::Config) -> RecoveredMember {
     let durable =
@@ -189,29 +191,29 @@ pub fn begin_in_memory(tree: tree::Config) -> RecoveredMember {
     RecoveredMember { tree: Tree::new(tree), restored: Restored::nothing(), durable }
 }
 
-/// What the recovery of a member has found whose engine keeps slots.
+/// The result of recovering a member whose engine keeps slots.
 #[allow(missing_debug_implementations)]
 pub struct RecoveredSlots<D: Disk> {
     /// The tree of the newest snapshot. Later entries are not applied, because only the other
-    /// members know which of them are decided.
+    /// members know which of them are committed.
     pub tree: Tree,
     /// The snapshots that were found, for the server's log.
     pub restored: Restored,
     /// The journal, open for appending, for [`crate::Recorder::of_slots`].
     pub journal: storage::journal::Journal<D>,
-    /// The torn end that was cut from it, for the server's log.
+    /// The torn tail that was truncated from the journal, for the server's log.
     pub torn: Option<TornTail>,
-    /// What the engine begins with.
+    /// The engine's initial state.
     pub log: Log,
 }
 
-/// Recovers a member whose engine keeps slots in a journal beside the snapshots. A member that has
-/// lost its database or its journal, or may have, is not taken for a new one. That is noted in
-/// the journal: it may have forgotten a vote, and has none until the others have readmitted it. The
-/// exception is an ensemble that an operator lets begin anew.
+/// Recovers a member whose engine keeps slots in a journal next to the snapshots. A member that has
+/// lost its database or its journal, or may have, is not treated as new. The loss is recorded in
+/// the journal: the member may have forgotten a vote, so it cannot vote until the other members
+/// readmit it. The exception is an ensemble that an operator has told to start from scratch.
 ///
 /// # Errors
-/// As [`recover`].
+/// As for [`recover`].
 #[allow(clippy::too_many_arguments)]
 pub fn recover_slots<D: Disk>(
     disk: &D,
@@ -234,28 +236,29 @@ pub fn recover_slots<D: Disk>(
         SnapshotTask::take(disk.clone(), &dirs.snapshots(), &tree, snapshot)?;
     }
     let found = find_slots(disk, dirs.logs(), identity, journal, applied)?;
-    // Totem's snapshots are exact and have no orphans. What looks like one is a node with a time to
-    // live that this member's file does not know, and the other members keep it.
+    // Totem's snapshots are exact and have no orphans. An apparent orphan is a TTL node that this
+    // member's configuration does not recognize, and the other members keep it.
     if !found.registers.contains_key(totem::replica::RING) && tree.settings().is_empty() {
         kill_orphans(&mut tree);
     }
     let begins_anew = restored.outcome == Outcome::Empty;
-    // Whether the journal exists says nothing: an earlier start may have failed after it had made
-    // an empty one.
+    // The journal's existence proves nothing: an earlier start may have failed after creating an
+    // empty one.
     let has_lost_journal = found.is_blank() && !begins_anew && (is_marked || applied > Zxid::ZERO);
     let FoundSlots { mut journal, torn, base, slots, registers } = found;
     let noted = registers.get(LOST).copied();
     let was_lost = noted.is_some_and(|lost| lost != 0) && !begins_anew;
     let lost = is_lost || restored.outcome == Outcome::Unknown || has_lost_journal || was_lost;
-    // This comes before the mark, so that the journal of a marked database is never blank.
+    // Write this before the database marker, so that the journal of a marked database is never
+    // blank.
     if noted != Some(i64::from(lost)) {
         let record = Record::Register { name: LOST, value: i64::from(lost) };
         journal.append(Lsn(journal.appended().0 + 1), &record)?;
         journal.commit()?;
     }
     if restored.outcome == Outcome::Unknown {
-        // The journal now says that the member is lost. Without a snapshot every start would say so
-        // again, even after its readmission.
+        // The journal now records that the member lost its data. Without a snapshot, every start
+        // would record that again, even after readmission.
         SnapshotTask::take(disk.clone(), &dirs.snapshots(), &tree, snapshot)?;
     }
     storage::mark_database(disk, dirs)?;
@@ -263,12 +266,12 @@ pub fn recover_slots<D: Disk>(
     Ok(RecoveredSlots { tree, restored, journal, torn, log })
 }
 
-/// Reads the tree as it was at `at` from the newest snapshot that leads there, for a member whose
-/// later log was removed. Also returns the last entries up to there, as far as they were replayed.
-/// Nothing on the disk changes, and the log may be open for writing.
+/// Reads the tree as it was at `at`, from the newest snapshot that leads there, for a member whose
+/// later log was truncated. Also returns the last replayed entries up to that position. Nothing on
+/// disk changes, and the log may be open for writing.
 ///
 /// # Errors
-/// If the disk does not lead to that position, or the data is damaged.
+/// If the files cannot reproduce that position, or the data is damaged.
 pub fn reload<D: Disk>(
     disk: &D,
     dirs: &Dirs,
@@ -284,14 +287,12 @@ pub fn reload<D: Disk>(
     Ok(target.finish())
 }
 
-/// Reads the entries of the log from the first that is not before `from`, without a gap. A leader
-/// sends them to a member that lacks them. The result is empty if the leader should send a snapshot
-/// instead:
-/// - The log does not certainly reach back that far, as [`storage::read_entries`] says, or it is
-///   damaged.
-/// - The entries are more than `recent` allows in memory, and also larger than `snapshot_factor`
-///   (`zookeeper.snapshotSizeFactor`) times the newest snapshot. A factor of 0 sets no limit, and
-///   with a negative one nothing is read.
+/// Reads consecutive log entries, starting with the first at or after `from`. A leader sends them
+/// to a member that lacks them. The result is empty if the leader should send a snapshot instead:
+/// - The log is not known to reach back that far (see [`storage::read_entries`]), or it is damaged.
+/// - The entries exceed the in-memory limits of `recent`, and are also larger than
+///   `snapshot_factor` (`zookeeper.snapshotSizeFactor`) times the newest snapshot. A factor of 0
+///   sets no limit, and with a negative factor nothing is read.
 pub fn read_log<D: Disk>(
     disk: &D,
     dirs: &Dirs,
@@ -303,11 +304,11 @@ pub fn read_log<D: Disk>(
     let Some(size_max) = log_size_max(disk, dirs, snapshot_factor) else { return Vec::new() };
     let recent_bytes = u64::try_from(recent.bytes).unwrap_or(u64::MAX);
     let read_max = size_max.max(recent_bytes);
-    // Whatever is wrong with the log, a snapshot serves as well.
+    // On any error in the log, a snapshot works just as well.
     let entries = storage::read_entries(disk, &dirs.logs(), from, read_max, options.read);
     let entries = entries.ok().flatten().unwrap_or_default();
     let size: usize = entries.iter().map(|(_, payload)| payload.len()).sum();
-    // The learner has the first one already.
+    // The learner already has the first entry.
     let is_recent = size <= recent.bytes && entries.len() <= recent.entries.saturating_add(1);
     let is_small = u64::try_from(size).is_ok_and(|size| size <= size_max);
     if !(is_recent || is_small) || lacks_something(disk, dirs, &entries) {
@@ -317,7 +318,7 @@ pub fn read_log<D: Disk>(
 }
 
 /// Whether a snapshot shows that the log lacks transactions at the end of an epoch. That happens if
-/// ZooKeeper ran on this data: it got a snapshot from its leader, and left its log as it was.
+/// ZooKeeper ran on this data, received a snapshot from its leader, and left its log unchanged.
 fn lacks_something<D: Disk>(disk: &D, dirs: &Dirs, entries: &[(Zxid, Vec<u8>)]) -> bool {
     let snapshots = storage::list_snapshots(disk, &dirs.snapshots()).unwrap_or_default();
     let is_between = |after: Zxid, next: Zxid| {
@@ -347,7 +348,7 @@ fn open<D: Disk>(
     Ok(recovery.map_err(RestoreError::Storage)?)
 }
 
-/// Ends the sessions that have ephemeral nodes but are not in the table of sessions.
+/// Closes the sessions that own ephemeral nodes but are not in the session table.
 pub(crate) fn kill_orphans(tree: &mut Tree) {
     let orphans: Vec<SessionId> = tree.orphan_sessions().collect();
     for session in orphans {
@@ -356,7 +357,7 @@ pub(crate) fn kill_orphans(tree: &mut Tree) {
     }
 }
 
-/// Builds the tree from the parts of a snapshot, and then transaction by transaction.
+/// Builds the tree from the parts of a snapshot, and then applies transactions to it.
 struct Target<'a> {
     config: tree::Config,
     builder: Option<TreeBuilder>,
@@ -416,12 +417,13 @@ impl Restore for Target<'_> {
     fn snapshot_done(&mut self, zxid: Zxid, trailer: &SnapshotTrailer) -> Result<(), Self::Error> {
         let builder = self.builder.take().unwrap_or_else(|| TreeBuilder::new(self.config));
         let mut tree = builder.finish(zxid)?;
-        // A tree that is still fuzzy has no digest of its own, and its snapshot names the zxid 0.
+        // A tree that is still fuzzy has no valid digest, and its snapshot stores zxid 0 with the
+        // digest.
         let digest = trailer.digest.filter(|digest| digest.zxid > Zxid::ZERO);
         match digest.filter(|digest| digest.version == TxnDigest::VERSION) {
             Some(digest) => drop(tree.expect_digest(digest.zxid, digest.tree)),
-            // As with a tree that was received, later changes may be in it: digests are compared
-            // only from the first one on that agrees.
+            // Like a received tree, this one may contain later changes, so digests are compared
+            // only after the first one that matches.
             None => tree.expect_fuzzy(),
         }
         self.tree = Some(tree);
@@ -431,8 +433,8 @@ impl Restore for Target<'_> {
 
     fn txn(&mut self, txn: &TxnRecord<'_>, payload: &[u8]) -> Result<(), Self::Error> {
         let tree = self.tree.get_or_insert_with(|| Tree::new(self.config));
-        // Records up to the snapshot's zxid come as well. They are skipped, because only later ones
-        // can safely be applied again.
+        // Records up to the snapshot's zxid are passed in too. They are skipped, because only later
+        // records can safely be reapplied.
         let at = Zxid(txn.header.zxid);
         if at > tree.last_zxid() {
             tree.apply(txn, &mut |_| {});

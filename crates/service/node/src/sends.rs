@@ -1,28 +1,28 @@
-//! Holds back frames until the records that they depend on are durable, and keeps the order on each
-//! link. Without this, a member could acknowledge what it forgets in a crash.
+//! Holds back frames until the records that they depend on are durable, preserving the order on
+//! each link. Without this, a member could acknowledge a write and then lose it in a crash.
 
 use base::Lsn;
 use broadcast::LinkId;
 use bytes::Bytes;
 use std::collections::{BTreeMap, VecDeque};
 
-/// Frames that wait for a record, and those behind them on the same link.
+/// Frames that wait for a record, and the frames queued after them on the same link.
 #[derive(Debug, Default)]
 pub(crate) struct Sends {
     waiting: BTreeMap<LinkId, VecDeque<(Lsn, Sent)>>,
 }
 
-/// Something to send on a link.
+/// An item to send on a link.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Sent {
-    /// Bytes of the engine's.
+    /// A frame from the engine.
     Frame(Bytes),
-    /// The whole tree, as it is when its turn comes.
+    /// The whole tree, in its state at the time of sending.
     State,
 }
 
 impl Sends {
-    /// Returns the frame if it may be sent now, and keeps it if it has to wait.
+    /// Returns the frame if it may be sent now, and queues it otherwise.
     pub(crate) fn push(
         &mut self,
         link: LinkId,
@@ -43,8 +43,8 @@ impl Sends {
         None
     }
 
-    /// Whether the tree may be sent now. If not, it is kept until everything ahead of it on the
-    /// link has left.
+    /// Whether the tree may be sent now. If not, it is queued until everything before it on the
+    /// link has been sent.
     pub(crate) fn push_state(&mut self, link: LinkId) -> bool {
         let waiting = self.waiting.get_mut(&link);
         waiting.is_none_or(|waiting| {
@@ -53,12 +53,12 @@ impl Sends {
         })
     }
 
-    /// Forgets what waits for a link that is gone.
+    /// Drops the queue of a closed link.
     pub(crate) fn forget(&mut self, link: LinkId) {
         self.waiting.remove(&link);
     }
 
-    /// Gives `leave` everything that may be sent now, in order on each link.
+    /// Passes `leave` everything that may be sent now, in order on each link.
     pub(crate) fn release(&mut self, durable: Lsn, mut leave: impl FnMut(LinkId, Sent)) {
         self.waiting.retain(|&link, waiting| {
             while let Some((_, frame)) = waiting.pop_front_if(|(after, _)| *after <= durable) {

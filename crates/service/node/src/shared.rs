@@ -5,27 +5,27 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use tree::Tree;
 
-/// The tree, the watches and the connections, as the host keeps them. The server has them behind a
+/// The host's storage for the tree, the watches and the connections. The server guards them with a
 /// lock that readers do not contend for; the simulator simply owns them.
 pub trait Shared {
-    /// Reads the tree, together with other readers.
+    /// Reads the tree, concurrently with other readers.
     fn read<R>(&self, act: impl FnOnce(&Tree) -> R) -> R;
 
     /// Reads the tree, and gives access to the connections.
     fn with_clients<R>(&self, act: impl FnOnce(&Tree, &mut dyn Clients) -> R) -> R;
 
-    /// Changes the tree, the watches and the connections. The host lets nobody read the tree before
-    /// `act` has ended. Watch events reach the connections meanwhile, so no client can read a
-    /// change before those that watch it are notified.
+    /// Changes the tree, the watches and the connections. The host blocks all readers of the tree
+    /// until `act` returns. Watch events reach the connections during that time, so no client can
+    /// read a change before its watchers are notified.
     fn write<R>(&self, act: impl FnOnce(&mut Tree, &mut Watches, &mut dyn Clients) -> R) -> R;
 }
 
-/// What a host in a single thread shares: there is no lock, and a clone is another handle. `C` is its
-/// table of connections.
+/// The shared state of a single-threaded host. There is no lock, and a clone is another handle to
+/// the same state. `C` is the host's connection table.
 #[allow(missing_debug_implementations)]
 pub struct OneThread<C>(pub Rc<RefCell<Served<C>>>);
 
-/// The tree, the watches and the connections of such a host.
+/// The tree, the watches and the connections of a single-threaded host.
 #[allow(missing_debug_implementations)]
 pub struct Served<C> {
     /// The tree.

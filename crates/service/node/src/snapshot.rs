@@ -1,9 +1,10 @@
-//! Writes a snapshot while the member serves, a batch of nodes at a time.
+//! Writes a snapshot while the member serves, one batch of nodes at a time.
 //!
-//! Writes go on between two batches. The file is named after the last transaction that was applied
-//! when it began, and may hold later changes as well. A recovery replays the log from that name on,
-//! which leads to the same tree because replay is idempotent. Over an engine that orders requests it
-//! is not; so there the file holds exactly what its name says ([`Tree::walk_exactly`]).
+//! Writes continue between batches. The file is named after the last transaction applied when the
+//! snapshot began, and may also hold later changes (a fuzzy snapshot). Recovery replays the log
+//! from that zxid, which produces the same tree because replay is idempotent. If the engine orders
+//! requests, replay is not idempotent, so the file holds exactly the state at that zxid
+//! ([`Tree::walk_exactly`]).
 
 use base::Zxid;
 use jute::Encode;
@@ -17,20 +18,20 @@ use wire::TxnDigest;
 pub struct SnapshotOptions {
     /// How snapshots are compressed.
     pub compression: Compression,
-    /// Whether they hold the tree's digest.
+    /// Whether snapshots include the tree's digest.
     pub digest: bool,
-    /// Whether they hold the last zxid, as ZooKeeper's do since 3.9.
+    /// Whether snapshots include the last zxid, as ZooKeeper's do since 3.9.
     pub last_zxid: bool,
 }
 
-/// What was applied when the last node of a snapshot had been read.
+/// The tree's digest and last zxid at the time when a snapshot's last node was read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct End {
     digest: (Zxid, u64),
     last_zxid: Zxid,
 }
 
-/// A snapshot under way.
+/// A snapshot in progress.
 #[allow(missing_debug_implementations)]
 pub struct SnapshotTask<D: Disk> {
     writer: SnapshotWriter<D>,
@@ -39,10 +40,10 @@ pub struct SnapshotTask<D: Disk> {
 }
 
 impl<D: Disk> SnapshotTask<D> {
-    /// Begins a snapshot of the tree as it is now.
+    /// Begins a snapshot of the tree's current state.
     ///
     /// # Errors
-    /// If the file cannot be made.
+    /// If the file cannot be created.
     pub fn begin(
         disk: D,
         dir: &Path,
@@ -52,10 +53,10 @@ impl<D: Disk> SnapshotTask<D> {
         SnapshotTask::start(disk, dir, tree.begin_walk(), options)
     }
 
-    /// Begins a snapshot with a walk that has begun, so the tree need not be locked for it.
+    /// Begins a snapshot from a walk that has already begun, so the tree need not be locked.
     ///
     /// # Errors
-    /// If the file cannot be made.
+    /// If the file cannot be created.
     pub fn start(
         disk: D,
         dir: &Path,
@@ -68,7 +69,7 @@ impl<D: Disk> SnapshotTask<D> {
         Ok(SnapshotTask { writer, walk, options })
     }
 
-    /// The zxid in its name.
+    /// The zxid in the snapshot's file name.
     #[must_use]
     pub fn zxid(&self) -> Zxid {
         self.walk.start
@@ -90,7 +91,7 @@ impl<D: Disk> SnapshotTask<D> {
         self.writer.write()
     }
 
-    /// Completes the file. `end` is what [`SnapshotTask::end`] returned after the last look.
+    /// Completes the file. `end` is what [`SnapshotTask::end`] returned after the last batch.
     ///
     /// # Errors
     /// If the disk fails, or the tree that was walked has been replaced by another.
@@ -107,7 +108,7 @@ impl<D: Disk> SnapshotTask<D> {
         self.writer.finish(self.options.digest.then_some(digest), last_zxid)
     }
 
-    /// What the end of the file says of the tree: its digest and its last transaction.
+    /// The values for the file's trailer: the tree's digest and its last transaction.
     pub fn end(tree: &Tree) -> End {
         End { digest: tree.digest_applied(), last_zxid: tree.last_txn() }
     }
@@ -133,5 +134,5 @@ impl<D: Disk> SnapshotTask<D> {
     }
 }
 
-/// The most nodes of one look. The tree is locked for about this many cache misses.
+/// The maximum number of nodes per batch. The tree stays locked for about this many cache misses.
 const NODES_PER_LOOK_MAX: usize = 256;

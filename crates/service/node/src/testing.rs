@@ -43,8 +43,8 @@ pub(crate) fn create<'a>(
     Txn::Create(CreateTxn { kind, path, data, acl, ephemeral, parent_cversion })
 }
 
-/// An entry that creates a node. Its name tells the zxid, and its data the history to which it
-/// belongs.
+/// An entry that creates a node. The node's name contains the zxid, and its data identifies the
+/// history that it belongs to.
 pub(crate) fn entry(zxid: i64, whose: &str) -> Bytes {
     record(zxid, 0, create(&format!("/n{zxid:x}"), whose.as_bytes(), false, -1))
 }
@@ -53,7 +53,7 @@ pub(crate) fn journal(disk: &SimulatedDisk) -> Recorder<SimulatedDisk> {
     journal_with(disk, None)
 }
 
-/// A journal whose host keeps texts in another place.
+/// A journal whose host stores texts elsewhere.
 pub(crate) fn journal_with(
     disk: &SimulatedDisk,
     texts: Option<Arc<dyn Texts>>,

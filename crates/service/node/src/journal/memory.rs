@@ -1,13 +1,13 @@
-//! Takes the records of an observer that keeps no log, and writes its configurations alone.
+//! Accepts the records of an observer that keeps no log, and writes only its configurations.
 //!
-//! A configuration says who the members are and whether this server votes, which its next start must
-//! know. Everything else such an observer gets from the ensemble again.
+//! A configuration lists the members and says whether this server votes, which the next start must
+//! know. Such an observer fetches everything else from the ensemble again.
 
 use super::{JournalFiles, Performed};
 use crate::Output;
 use storage::{Disk, Error};
 
-/// The place for configurations.
+/// A store that persists only configurations.
 pub(super) struct Memory<D: Disk> {
     files: JournalFiles<D>,
     has_failed: bool,
@@ -18,13 +18,13 @@ impl<D: Disk> Memory<D> {
         Memory { files, has_failed: false }
     }
 
-    /// Takes an output if it is for the journal.
+    /// Performs an output if it is for the journal.
     ///
     /// # Errors
     /// If a configuration cannot be written.
     ///
     /// # Panics
-    /// If the engine keeps slots: its leader may count what an observer has.
+    /// If the engine keeps slots, because its leader may rely on an observer's log.
     #[allow(clippy::wildcard_enum_match_arm)] // everything else is returned
     pub(super) fn perform(&mut self, output: Output) -> Result<Performed, Error> {
         match output {
@@ -52,7 +52,7 @@ impl<D: Disk> Memory<D> {
     }
 
     /// # Errors
-    /// If a configuration could not be written before.
+    /// If an earlier write of a configuration failed.
     pub(super) fn commit(&mut self) -> Result<(), Error> {
         if self.has_failed { Err(Error::Poisoned) } else { Ok(()) }
     }

@@ -1,11 +1,11 @@
-//! Writes the records of a member whose engine keeps a log of its own, as Raft does: a journal of
+//! Writes the records of a member whose engine keeps its own log, as Raft does, to a journal of
 //! slots.
 //!
-//! A slot is an entry in the storage's journal, under its index. The place where the log begins,
-//! its base, is a checkpoint there. If another member's tree arrives, its base is first announced,
-//! as a text, and takes effect only when the tree is installed: a crash leaves the old log or the
-//! new state, never half of both. Guarantee: a base is never in force before there is a durable
-//! snapshot of its position.
+//! A slot is an entry in the `storage` journal, keyed by its index. The start of the log, its base,
+//! is a checkpoint in that journal. When another member's tree arrives, its base is first announced
+//! as a text record, and takes effect only when the tree is installed. A crash therefore leaves the
+//! old log or the new state, never a mix. Guarantee: a base never takes effect before a durable
+//! snapshot of its position exists.
 
 #[cfg(test)]
 mod tests;
@@ -22,15 +22,15 @@ use storage::journal::{
 };
 use storage::{Disk, Error};
 
-/// The journal, and the files beside it.
+/// The journal and its companion files.
 pub(super) struct Slots<D: Disk> {
     pub(super) journal: Journal<D>,
     files: JournalFiles<D>,
-    /// The base of a tree that is arriving.
+    /// The base of a tree that is being received.
     announced: Option<Base>,
     /// Segments to remove, because the last checkpoint covers them.
     removal: Option<Removal<D>>,
-    /// The number of the last record in the storage's own count.
+    /// The LSN of the last record in the `storage` journal's own numbering.
     lsn: Lsn,
     scratch: Vec<u8>,
 }
@@ -42,13 +42,13 @@ impl<D: Disk> Slots<D> {
         Slots { journal, files, announced, removal, lsn, scratch: Vec::new() }
     }
 
-    /// Takes an output if it is for the journal.
+    /// Performs an output if it is for the journal.
     ///
     /// # Errors
     /// If the disk failed.
     ///
     /// # Panics
-    /// If it is for another engine's journal.
+    /// If the output is for another engine's journal.
     #[allow(clippy::wildcard_enum_match_arm)] // everything else is returned
     pub(super) fn perform(&mut self, output: Output) -> Result<Performed, Error> {
         let lsn = match output {
@@ -82,7 +82,7 @@ impl<D: Disk> Slots<D> {
                 self.keep_text(name, text.as_deref())?;
                 lsn
             }
-            Output::Roll => return Ok(Performed::Done), // segments end by themselves
+            Output::Roll => return Ok(Performed::Done), // segments roll over by themselves
             Output::BeginInstall { .. } => {
                 // The announcement must be durable before the tree is.
                 self.journal.flush()?;
@@ -108,8 +108,8 @@ impl<D: Disk> Slots<D> {
         self.journal.append(next(&mut self.lsn), record)
     }
 
-    /// Keeps a text beside the journal, durably and after everything before it. If that fails, the
-    /// journal has failed, too.
+    /// Durably stores a text outside the journal, after all earlier records. If that fails, the
+    /// journal is marked as failed too.
     fn keep_text(&mut self, name: &'static str, text: Option<&str>) -> Result<(), Error> {
         self.journal.flush()?;
         let kept = self.files.keep_text(name, text);
@@ -119,7 +119,7 @@ impl<D: Disk> Slots<D> {
         kept
     }
 
-    /// Gives up segments that the last checkpoint covers. Another thread removes them.
+    /// Releases the segments that the last checkpoint covers. Another thread removes them.
     fn compact(&mut self) -> Result<(), Error> {
         if self.removal.is_none() {
             self.removal = self.journal.compact(Zxid(i64::MAX))?;
@@ -141,14 +141,14 @@ impl<D: Disk> Slots<D> {
     }
 }
 
-/// What a start finds in a journal of slots.
+/// The contents of a journal of slots at startup.
 pub(crate) struct FoundSlots<D: Disk> {
     pub(crate) journal: Journal<D>,
-    /// The torn end that was cut off, for the server's log.
+    /// The torn tail that was truncated, for the server's log.
     pub(crate) torn: Option<TornTail>,
-    /// Where the log begins, if it ever began.
+    /// The base of the log, if one was ever written.
     pub(crate) base: Option<Base>,
-    /// The slots after that.
+    /// The slots after the base.
     pub(crate) slots: Vec<Slot>,
     pub(crate) registers: BTreeMap<String, i64>,
 }
@@ -205,7 +205,7 @@ pub(crate) fn find_slots<D: Disk>(
     Ok(FoundSlots { journal, torn, base, slots, registers })
 }
 
-/// Whether the log holds the base's own slot, so that what is behind it goes on from there.
+/// Whether the log contains the base's own slot, so that the later slots continue from the base.
 fn holds<D: Disk>(journal: &mut Journal<D>, base: &Base) -> Result<bool, Error> {
     let Some(mut entries) = journal.entries(place(base.index))? else { return Ok(false) };
     let Some((at, bytes)) = entries.next_entry()? else { return Ok(false) };
@@ -213,8 +213,8 @@ fn holds<D: Disk>(journal: &mut Journal<D>, base: &Base) -> Result<bool, Error> 
     Ok(slot.is_some_and(|slot| (slot.index, slot.period) == (base.index, base.period)))
 }
 
-/// Makes the log begin at this base. The slots behind it stay only if the log `holds` the base's
-/// own slot: otherwise they belong to another history.
+/// Makes the log begin at this base. Later slots are kept only if the log `holds` the base's own
+/// slot; otherwise they belong to another history.
 fn put_base<D: Disk>(
     journal: &mut Journal<D>,
     lsn: &mut Lsn,
@@ -230,8 +230,8 @@ fn put_base<D: Disk>(
     journal.flush()
 }
 
-/// Reads up to `count` slots from this index on; none if the index is not there. The error is
-/// `None` if an entry is no valid slot.
+/// Reads up to `count` slots starting at this index, or none if the index does not exist. The error
+/// is `None` if an entry is not a valid slot.
 fn slots_from<D: Disk>(
     journal: &mut Journal<D>,
     from: u64,

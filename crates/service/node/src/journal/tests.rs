@@ -1,4 +1,5 @@
-//! The journal of a member over ZooKeeper's files, and a random life of it on a disk that fails.
+//! Tests of the journal of a member that uses ZooKeeper's files, including random operations on a
+//! failing disk.
 
 use super::{Progress, Recorder};
 use crate::testing::{
@@ -49,7 +50,7 @@ fn a_register_is_durable_after_all_before_it() {
     assert!(journal.is_dirty(), "the host asks, and is told");
     assert_eq!(journal.commit().unwrap(), Progress::Durable(Lsn(2)));
     assert_eq!(journal.commit().unwrap(), Progress::Idle);
-    // The same, while a sync is under way.
+    // The same, while a sync is in progress.
     journal.perform(append(3, 2, entry(2, "a"))).unwrap();
     let job = journal.begin_sync().unwrap().expect("an entry");
     let register = Output::Register { lsn: Lsn(4), name: "currentEpoch", value: 7 };
@@ -119,7 +120,7 @@ fn after_a_truncation_the_state_is_reloaded_with_its_last_entries() {
         assert_eq!(entries.iter().map(|(at, _)| at.0).collect::<Vec<_>>(), recent);
         assert!(entries.iter().all(|(at, item)| *item == entry(at.0, "a")));
     }
-    // The log was cut, so nothing leads forward to the later position.
+    // The log was truncated, so the later position can no longer be reached.
     journal.perform(Output::Truncate { lsn: Lsn(31), to: Zxid(17) }).unwrap();
     let lost = reload(&disk, &dirs(), options, CONFIG, Zxid(17), RECENT).err().unwrap();
     assert!(lost.to_string().contains("no transaction 0x11"), "{lost}");
@@ -129,17 +130,17 @@ fn after_a_truncation_the_state_is_reloaded_with_its_last_entries() {
 /// The state of a member: its last zxid and its digest.
 type State = (Zxid, u64);
 
-/// A member's life; the model is the list of states that its history had.
+/// A test fixture for one member. The model is the list of states in its history.
 struct Life {
     disk: SimulatedDisk,
     rng: Rng,
     journal: Recorder<SimulatedDisk>,
     tree: Tree,
     lsn: u64,
-    /// The states of its history, each with the entry that led there. The first is that of a
-    /// snapshot.
+    /// The states in the history, each with the entry that produced it. The first state comes from
+    /// a snapshot.
     history: Vec<(State, Bytes)>,
-    /// How many of them are durable.
+    /// How many of those states are durable.
     durable: usize,
     accepted: i64,
     /// How many histories this member has had.
@@ -204,7 +205,7 @@ impl Life {
             }
             14 => self.journal.perform(Output::Roll).map(|_| ()).map_err(|_| from_durable),
             15 => {
-                // Only what is durable is applied, and only what is applied is in a snapshot.
+                // Only durable entries are applied, and only applied entries are in a snapshot.
                 self.journal.commit().map_err(|_| from_durable)?;
                 self.durable = self.history.len();
                 let now = vec![*states(&self.history).last().unwrap()];
@@ -262,8 +263,8 @@ impl Life {
         apply(&mut tree, &entry(at.max(1), &format!("base {}", self.histories)));
         let at = tree.last_zxid();
         let left = self.history.iter().map(|(at, _)| *at);
-        // The void end of the log is cut before the new state is complete, so a beginning of the
-        // old history may be left.
+        // The invalid tail of the log is truncated before the new state is complete, so a prefix of
+        // the old history may remain.
         let keep = self.history.partition_point(|(state, _)| state.0 <= at);
         let kept = (self.durable - 1).min(keep.saturating_sub(1));
         let mut possible: Vec<State> = left.skip(kept).collect();
@@ -326,7 +327,7 @@ fn no_crash_mixes_histories_or_loses_what_was_promised() {
             life.disk.fail_after(operation, skipped);
             let mut possible = None;
             for _ in 0..life.rng.below(60) {
-                // A member takes entries only of an epoch that it has promised to follow.
+                // A member accepts entries only from an epoch that it has promised to follow.
                 if i64::from(life.last().epoch()) + 1 > life.accepted {
                     life.accepted = i64::from(life.last().epoch()) + 1;
                     let (lsn, value) = (life.next_lsn(), life.accepted);

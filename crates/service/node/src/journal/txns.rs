@@ -1,14 +1,14 @@
-//! Writes a member's records to ZooKeeper's transaction log, and to the files beside it.
+//! Writes a member's records to ZooKeeper's transaction log and its companion files.
 //!
-//! Entries gather until the next commit. Everything else that a member of an ensemble keeps is
-//! rare, so it is made durable at once, after everything before it.
+//! Entries are buffered until the next commit. All other records of an ensemble member are rare, so
+//! each is made durable immediately, after all earlier records.
 
 use super::{JournalFiles, Performed};
 use crate::Output;
 use base::Lsn;
 use storage::{Disk, Error, TxnLog, write_number};
 
-/// The log, and the files of a member of an ensemble.
+/// The transaction log, and the other files of an ensemble member.
 pub(super) struct Txns<D: Disk> {
     pub(super) log: TxnLog<D>,
     files: Option<Box<JournalFiles<D>>>,
@@ -19,13 +19,13 @@ impl<D: Disk> Txns<D> {
         Txns { log, files: files.map(Box::new) }
     }
 
-    /// Takes an output if it is for the journal.
+    /// Performs an output if it is for the journal.
     ///
     /// # Errors
     /// If the disk failed.
     ///
     /// # Panics
-    /// If it is for another engine's journal.
+    /// If the output is for another engine's journal.
     #[allow(clippy::wildcard_enum_match_arm)] // everything else is returned
     pub(super) fn perform(&mut self, output: Output) -> Result<Performed, Error> {
         match output {
@@ -34,13 +34,13 @@ impl<D: Disk> Txns<D> {
                 Ok(Performed::Appended(lsn))
             }
             Output::Roll => match self.log.roll() {
-                // The records that wait for a file begin a new one in any case.
+                // Records that are waiting for a file start a new one anyway.
                 Err(error) if !error.may_pass() => Err(error),
                 Ok(()) | Err(_) => Ok(Performed::Done),
             },
             Output::Truncate { lsn, to } => self.rarely(lsn, |log, files| {
-                // If the log does not lead to that position it is left alone, and the reload that
-                // follows reports it.
+                // If the log does not reach that position, it is left unchanged, and the reload
+                // that follows reports the problem.
                 log.truncate(&files.dirs, to, files.read).map(|_| ())
             }),
             Output::Register { lsn, name, value } => self.rarely(lsn, |log, files| {
@@ -69,8 +69,8 @@ impl<D: Disk> Txns<D> {
         }
     }
 
-    /// Performs a record that is durable as soon as `step` has ended, and so is everything before
-    /// it.
+    /// Performs a record that is durable, along with all earlier records, as soon as `step`
+    /// returns.
     fn rarely(
         &mut self,
         lsn: Lsn,
@@ -80,7 +80,7 @@ impl<D: Disk> Txns<D> {
         Ok(Performed::Appended(lsn))
     }
 
-    /// Runs a step on the member's files. If it fails, the log has failed, too.
+    /// Runs a step on the member's files. If the step fails, the log is marked as failed too.
     fn kept(
         &mut self,
         step: impl FnOnce(&mut TxnLog<D>, &JournalFiles<D>) -> Result<(), Error>,

@@ -1,4 +1,5 @@
-//! What waits for this server's disk: deliveries, and whatever the engine has said behind them.
+//! The queue that waits for this server's disk: deliveries, and the engine outputs that follow
+//! them.
 
 use super::{Member, settings};
 use crate::engines::{MemberEngine, shown};
@@ -11,19 +12,19 @@ use std::collections::BTreeSet;
 use trace::{Ensemble, Event, Notice};
 use tree::{CONFIG_PATH, Tree};
 
-/// What the engine says to the service, in its order. A delivery waits until its record is durable,
-/// and everything behind it waits with it: otherwise the service would see events before the
-/// changes that led to them.
+/// An engine output for the service, queued in order. A delivery waits until its record is durable,
+/// and all later outputs wait with it. Otherwise the service would see events before the changes
+/// that caused them.
 #[derive(Debug)]
 pub(super) enum Gated {
     Delivery {
         at: Zxid,
-        /// The mark under which the service has proposed it, if it has.
+        /// The context with which this member's service proposed the item, if it did.
         context: Option<Context>,
         item: Item,
         after: Lsn,
     },
-    /// A message from the service of the primary.
+    /// A message from the primary's service.
     Message(Bytes),
     Read {
         context: Context,
@@ -33,8 +34,8 @@ pub(super) enum Gated {
         last: Zxid,
     },
     BecomeReplica,
-    /// The configuration in force, which the tree shows to clients. This is for a configuration
-    /// that no delivered entry has brought: it was decided before the order began, or came with
+    /// The current configuration, which the tree exposes to clients. This is for a configuration
+    /// that did not arrive in a delivered entry: it was set before the log began, or came with
     /// another member's state.
     Configuration {
         version: Zxid,
@@ -56,8 +57,8 @@ impl Gated {
 }
 
 impl<S: Shared> Member<S> {
-    /// Hands the service everything whose record is durable. Each time it locks the tree it applies
-    /// a limited number, so that readers get their turn.
+    /// Passes the service every queued output whose record is durable. It applies a limited number
+    /// each time it locks the tree, so that readers are not starved.
     pub(super) fn pass_gates(&mut self, now: Time) {
         while self.gated.front().is_some_and(|gated| gated.after() <= self.durable) {
             if self.keeper.diverged_at().is_some() {
@@ -70,7 +71,7 @@ impl<S: Shared> Member<S> {
         }
     }
 
-    /// The engine has found that its committed entries are not those of the ensemble.
+    /// Handles the engine's report that its committed entries differ from the ensemble's.
     pub(super) fn history_diverged(&mut self, now: Time, zxid: Zxid) {
         if self.keeper.diverged_at().is_some() {
             return;
@@ -83,8 +84,8 @@ impl<S: Shared> Member<S> {
         self.leave_diverged(now, zxid);
     }
 
-    /// Takes a member whose tree differs out of the ensemble, as after a failure of its disk: it must
-    /// neither lead nor send its tree to others.
+    /// Removes a member whose tree has diverged from the ensemble, as after a disk failure. It must
+    /// neither lead nor send its tree to other members.
     fn leave_diverged(&mut self, now: Time, zxid: Zxid) {
         self.events.push(Event::Ensemble(Ensemble::Notice(Notice::Diverged { zxid })));
         self.settled = false;
@@ -166,13 +167,13 @@ impl<S: Shared> Member<S> {
     }
 }
 
-/// Whether the voters whose ids end in these 8 bits are a quorum.
+/// Whether the voters whose ids have their low 8 bits in `ids` form a quorum.
 fn is_quorum(engine: &dyn MemberEngine, ids: &BTreeSet<u8>) -> bool {
     let is_named = |voter: &i64| ids.contains(&voter.to_le_bytes()[0]);
     engine.configuration().is_some_and(|all| all.is_quorum(all.voters().filter(is_named)))
 }
 
-/// Shows the configuration in this member's tree, unless an entry has brought it there already.
+/// Writes the configuration into this member's tree, unless an entry has already put it there.
 fn show_configuration(tree: &mut Tree, version: Zxid, text: &[u8], wall: WallTime) {
     let shown = tree.find(CONFIG_PATH).and_then(|node| tree.data(node));
     if shown != Some(text) {
@@ -180,5 +181,5 @@ fn show_configuration(tree: &mut Tree, version: Zxid, text: &[u8], wall: WallTim
     }
 }
 
-/// The most transactions that are applied while readers wait.
+/// The maximum number of transactions applied while readers wait.
 const APPLIED_PER_SECTION_MAX: usize = 256;

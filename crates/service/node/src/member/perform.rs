@@ -1,4 +1,4 @@
-//! Performs the engine's outputs, and gives the engine what the service wants of it.
+//! Performs the engine's outputs, and passes the service's outputs to the engine.
 
 use super::Member;
 use super::gates::Gated;
@@ -112,7 +112,8 @@ impl<S: Shared> Member<S> {
                 out.push(Output::Dial { link, channel, addresses });
             }
             broadcast::Output::ReadLog { link, from } => out.push(Output::ReadLog { link, from }),
-            // A member that has diverged stays up without serving, so that monitoring sees it.
+            // A member that has diverged stays up without serving, so that monitoring can detect
+            // it.
             broadcast::Output::Fatal { .. } if self.keeper.diverged_at().is_some() => {}
             broadcast::Output::Fatal { reason } => out.push(Output::Fatal { reason }),
         }
@@ -121,11 +122,11 @@ impl<S: Shared> Member<S> {
     fn view_changed(&mut self, now: Time, view: View) {
         self.defers = false;
         match view {
-            // What was delivered before is applied first, because the service goes on from there.
+            // Earlier deliveries are applied first, because the service continues from that state.
             View::Primary { last } => {
                 if self.order == Order::Requests {
-                    // It comes with each change of the ring. Only the last one counts, and what was
-                    // proposed up to here is void from now on.
+                    // This view arrives with every ring change. Only the last one counts, and all
+                    // earlier proposals are now void.
                     self.gated.retain(|gated| !matches!(gated, Gated::BecomePrimary { .. }));
                     self.keeper.await_view(&mut self.outgoing);
                 }
@@ -136,11 +137,11 @@ impl<S: Shared> Member<S> {
                 self.gated.extend(self.configuration());
                 self.gated.push_back(Gated::BecomeReplica);
             }
-            // At once, so that the service proposes nothing more. What was delivered is still
-            // applied.
+            // Handled immediately, so that the service proposes nothing more. Earlier deliveries
+            // are still applied.
             View::WithoutQuorum => {
-                // Clients whose writes are decided get their replies first: a change of the members
-                // may end the very role that has decided it.
+                // Clients whose writes are committed get their replies first: a reconfiguration may
+                // end the very role that committed it.
                 self.pass_gates(now);
                 self.members_changed();
                 self.messages.clear();
@@ -148,7 +149,7 @@ impl<S: Shared> Member<S> {
                 self.settled = false;
                 self.keeper.lose_quorum();
                 if self.order == Order::Requests {
-                    self.outgoing.proposals.clear(); // the engine has not got them yet
+                    self.outgoing.proposals.clear(); // not yet passed to the engine
                 }
             }
             View::Silent => {
@@ -160,15 +161,16 @@ impl<S: Shared> Member<S> {
         }
     }
 
-    /// Lets the tree show the members, if the engine has changed them to follow the files.
+    /// Updates the configuration in the tree if the engine has changed the membership to match the
+    /// configuration files.
     pub(super) fn show_followed(&mut self) {
         if self.engine.take_followed() && self.settled {
             self.gated.extend(self.configuration());
         }
     }
 
-    /// The configuration that the tree should show. `None` if it comes with an entry that is not
-    /// delivered yet.
+    /// The configuration that the tree should show, or `None` if it belongs to an entry that has
+    /// not been delivered yet.
     fn configuration(&self) -> Option<Gated> {
         let configuration = self.engine.configuration()?;
         let (version, text) = (Zxid(configuration.version()), configuration.to_string());
@@ -225,9 +227,10 @@ impl<S: Shared> Member<S> {
         is_due
     }
 
-    /// Has the host write down a configuration that an entry has brought, for operators and for the
-    /// next start. That waits until the engine has followed: a server does not start on a file that
-    /// lacks it, and until then the engine may need the members that are being removed.
+    /// Asks the host to persist a configuration from a log entry, for operators and for the next
+    /// start. This waits until the engine has completed the reconfiguration: a server does not
+    /// start with a file that omits it, and until then the engine may need the members that are
+    /// being removed.
     pub(super) fn keep_configuration(&mut self, out: &mut Vec<Output>) {
         if let Some(changed) = self.engine.take_changed() {
             self.unwritten = Some(changed);
@@ -238,8 +241,8 @@ impl<S: Shared> Member<S> {
         }
     }
 
-    /// Has the host write down that the tree differs, so that no later start serves it. The engine
-    /// is silent by now, so this is the last record.
+    /// Asks the host to persist a marker that the tree has diverged, so that no later start serves
+    /// it. The engine is silent by now, so this is the last record.
     fn mark_if_diverged(&self, out: &mut Vec<Output>) {
         if let Some(zxid) = self.keeper.diverged_at() {
             let text = Some(storage::diverged_text(zxid));
@@ -247,16 +250,15 @@ impl<S: Shared> Member<S> {
         }
     }
 
-    /// Hands the leadership to another member, if this one leads and its engine can.
+    /// Transfers leadership to another member, if this member leads and its engine supports that.
     pub(super) fn leave(&mut self, now: Time, out: &mut Vec<Output>) {
         if let Some(to) = self.engine.successor() {
             self.tell_engine(now, broadcast::Input::TransferRequested { to }, out);
         }
     }
 
-    /// Takes a snapshot if one is due and everything in the tree is decided. Before a member has
-    /// found its role, the end of its log may still turn out to be void, and must not get into a
-    /// snapshot.
+    /// Takes a snapshot if one is due and everything in the tree is committed. Until a member has a
+    /// role, the tail of its log may still be discarded, and must not get into a snapshot.
     pub(super) fn snapshot_if_wanted(&mut self, now: Time, out: &mut Vec<Output>) {
         if !(self.snapshot_wanted && self.settled) {
             return;

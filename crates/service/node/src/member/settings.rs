@@ -1,8 +1,10 @@
-//! Connects the service's recorded settings with the engine, where members execute requests.
+//! Connects the service's recorded settings with the engine, for engines whose members execute
+//! requests.
 //!
-//! The service knows which settings the log and the tree record. Totem knows what the other members
-//! have in their files, and agrees with them on the settings of requests before the first record.
-//! Over another engine that orders requests, the file of the member that expires sessions counts.
+//! The service knows which settings are recorded in the log and the tree. Totem knows the settings
+//! in the other members' configuration files, and agrees with them on the settings for requests
+//! before the first record. With any other engine that orders requests, the file of the member that
+//! expires sessions is authoritative.
 
 use super::Member;
 use crate::engines::MemberEngine;
@@ -15,17 +17,19 @@ use trace::Level;
 use tree::Tree;
 
 impl<S: Shared> Member<S> {
-    /// Returns a message for the operator that no [`trace::Event`] carries, if there is a new one: of
-    /// settings that are or are not in force, or of a slow member. Hosts call it now and then.
+    /// Returns the next message for the operator that has no [`trace::Event`], if any. Such
+    /// messages report which settings are in effect, or a slow member. Hosts call this
+    /// periodically.
     pub fn take_notice(&mut self) -> Option<(Level, String)> {
         let slow = self.engine.replica_mut().and_then(|replica| replica.take_warning());
         slow.map(|text| (Level::Warn, text)).or_else(|| self.keeper.take_notice())
     }
 
-    /// Puts settings into force at the start. `logged` is the last record in the log.
+    /// Applies the settings at startup. `logged` is the last settings record in the log.
     pub(super) fn start_settings(&mut self, now: Time, logged: Option<Recorded>) {
         if self.order == Order::Transactions {
-            // A tree from an ensemble that executed requests would keep its record for ever.
+            // Otherwise a tree from an ensemble that executed requests would keep its settings
+            // record indefinitely.
             return self.shared.write(|tree, _, _| tree.set_settings(Vec::new()));
         }
         let file = self.keeper.config().rules();
@@ -43,7 +47,8 @@ impl<S: Shared> Member<S> {
         self.review_settings(now);
     }
 
-    /// Reviews the settings again if the engine has learned more of the members' files within a view.
+    /// Reviews the settings again if the engine has learned more about the members' files within a
+    /// view.
     pub(super) fn follow_files(&mut self, now: Time) {
         if self.engine.replica_mut().is_some_and(|replica| replica.take_files_changed()) {
             self.keeper.set_files(files(&*self.engine));
@@ -51,7 +56,8 @@ impl<S: Shared> Member<S> {
         }
     }
 
-    /// Has the service propose the settings that are due, and tells the engine what is recorded.
+    /// Makes the service propose any settings changes that are due, and reports the recorded
+    /// settings to the engine.
     #[cold]
     pub(super) fn review_settings(&mut self, now: Time) {
         let Member { shared, keeper, engine, engine_out, outgoing, wall, .. } = self;
@@ -72,27 +78,29 @@ impl<S: Shared> Member<S> {
         if let Some(recorded) = &recorded {
             replica.set_origin(now, &recorded.origin, Evidence::State, engine_out);
         }
-        // Every member of the view does this before it stores the change. So no quorum can pass the
-        // change on to a member that would ignore it.
+        // Every member of the view does this before it stores the change, so no quorum can pass the
+        // change to a member that would ignore it.
         if is_changing || recorded.is_some_and(|recorded| recorded.changed.is_some()) {
             replica.refuse_legacy_members(now, engine_out);
         }
     }
 }
 
-/// The last record of settings in a log.
+/// The last settings record in a log.
 pub(super) fn last_logged(log: &Log) -> Option<Recorded> {
     let items = log.slots.iter().flat_map(|slot| slot.entries());
     items.filter_map(|(_, item)| Recorded::of_item(item)).last()
 }
 
-/// Puts the settings of a tree into force, or the origin if the tree has none.
+/// Applies the settings recorded in a tree, or the initial settings (the origin) if the tree has
+/// none.
 pub(super) fn load(keeper: &mut Keeper, engine: &dyn MemberEngine, tree: &mut Tree) {
     let in_force = keeper.settings_in_force().to_vec();
     keeper.load_settings(tree, engine.replica().map_or(&in_force, |replica| replica.origin()));
 }
 
-/// Follows the engine, which may have learned the origin from other members since the start.
+/// Adopts the engine's initial settings (the origin), which it may have learned from other members
+/// since startup.
 pub(super) fn follow_origin(keeper: &mut Keeper, engine: &dyn MemberEngine, tree: &mut Tree) {
     if engine.replica().is_some_and(|replica| replica.origin() != keeper.settings_in_force()) {
         load(keeper, engine, tree);

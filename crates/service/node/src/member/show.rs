@@ -1,4 +1,4 @@
-//! What a host can ask of its member's engine, and tell it beside the inputs.
+//! Queries and calls that a host can make to the member's engine, apart from the inputs.
 
 use super::Member;
 use crate::contract::Output;
@@ -8,21 +8,22 @@ use broadcast::LinkId;
 use wire::quorum::{Membership, Status};
 
 impl<S: Shared> Member<S> {
-    /// The member's role and progress in its ensemble; `None` on a server alone.
+    /// The member's role and progress in its ensemble; `None` on a standalone server.
     #[must_use]
     pub fn status(&self) -> Option<Status> {
         self.engine.status()
     }
 
-    /// The member's standing in its ensemble: its identity, and the settings that differ. `None`
-    /// on a standalone server.
+    /// The member's ensemble identity, and the settings that differ from other members'. `None` on
+    /// a standalone server.
     #[must_use]
     pub fn relations(&self) -> Option<replication::Relations> {
         self.engine.relations()
     }
 
-    /// Tells the member what its configuration file says, for comparison with the other members':
-    /// its server lines, and settings as `name=value`. Call it right after the start.
+    /// Passes the member the contents of its configuration file, for comparison with the other
+    /// members' files: the server lines, and settings as `name=value`. Call it right after the
+    /// start.
     pub fn set_file(
         &mut self,
         now: Time,
@@ -35,22 +36,21 @@ impl<S: Shared> Member<S> {
         self.take_events(out);
     }
 
-    /// The last position that the ensemble has decided, as far as this member knows; `None` on a
-    /// server alone.
+    /// The last committed position that this member knows of; `None` on a standalone server.
     #[must_use]
     pub fn committed(&self) -> Option<Zxid> {
         self.engine.committed()
     }
 
-    /// The learner at the other end of a connection, and up to where it has acknowledged proposals;
-    /// `None` if that is no learner of this member's.
+    /// The learner on a connection and the last proposal that it acknowledged, or `None` if the
+    /// peer is not one of this member's learners.
     #[must_use]
     pub fn learner(&self, link: LinkId) -> Option<(NodeId, Zxid)> {
         self.engine.learner(link)
     }
 
-    /// The member that should lead if this leader stops: `None` if this member does not lead, or
-    /// its engine cannot hand over.
+    /// The member that should lead if this leader stops. `None` if this member does not lead, or
+    /// its engine cannot transfer leadership.
     #[must_use]
     pub fn successor(&self) -> Option<NodeId> {
         self.engine.successor()

@@ -1,4 +1,4 @@
-//! A member over an engine that says what the test has written down.
+//! Tests of a member with a scripted engine.
 
 use super::{Config, Member, Start};
 use crate::engines::{Beginning, EngineConfig, MemberEngine, StartEngine};
@@ -45,7 +45,7 @@ fn there_is_no_read_only_mode_while_a_state_arrives() {
     assert!(is_read_only_after(Input::LinkDown { link: LINK, reason: String::new() }));
 }
 
-/// A transaction whose digest no tree has.
+/// A transaction whose digest matches no tree.
 fn disputed(at: i64) -> Output {
     let item = entry(at, "data");
     let digest = Some(TxnDigest { version: TxnDigest::VERSION, tree: 1 });
@@ -57,7 +57,7 @@ fn disputed(at: i64) -> Output {
 #[test]
 fn a_member_whose_tree_differs_stops_serving_and_leaves_a_mark() {
     let role = Output::View(View::Replica { primary: base::NodeId(2) });
-    // The difference shows while the member catches up, or when it serves.
+    // The mismatch appears either while the member catches up or while it serves.
     for first in [[disputed(1), role.clone(), disputed(2)], [role, disputed(1), disputed(2)]] {
         let read_only_after = Some(Duration::ZERO);
         let config =
@@ -100,12 +100,13 @@ fn start(keeper: keeper::Config, first: Vec<Output>) -> (Member<NoConnections>, 
     (Member::recover(shared.clone(), &config, start, NOW, WALL, rng, out).unwrap(), shared)
 }
 
-/// Has the engine begin to take a state.
+/// An input that makes the engine start a state transfer.
 fn offer() -> Input {
     Input::Received { link: LINK, bytes: Bytes::from_static(b"state"), wall: WALL }
 }
 
-/// Says this at its start, never finds a leader, and takes a state from whoever sends something.
+/// An engine that emits these outputs at startup, never finds a leader, and fetches a snapshot from
+/// any peer that sends data.
 #[derive(Clone, Debug)]
 struct Script(Vec<Output>);
 

@@ -1,9 +1,9 @@
-//! Sends the tree to other members, installs one that arrives, and takes this member back to an
+//! Sends the tree to other members, installs a received tree, and rolls this member back to an
 //! earlier state.
 //!
-//! A tree replaces ours as soon as it has arrived completely. Then a snapshot of it is written.
-//! When that is complete, the engine goes on with the link, and the old log counts no more. After a
-//! crash the disk holds the old state or the new one.
+//! A received tree replaces ours as soon as it is complete. A snapshot of it is then written. Once
+//! the snapshot is complete, the engine resumes on the link, and the old log is no longer valid.
+//! After a crash the disk holds either the old state or the new state.
 
 use super::gates::Gated;
 use super::{Member, settings};
@@ -16,18 +16,18 @@ use bytes::Bytes;
 use trace::Event;
 use tree::Tree;
 
-/// Whether a snapshot has begun that the host has asked for.
+/// Whether a snapshot that the host requested has begun.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Began {
-    /// It has.
+    /// The snapshot has begun.
     Yes,
-    /// Another one is being written.
+    /// Another snapshot is being written.
     Busy,
-    /// It is not certain that everything in the tree is decided: the member has no role yet.
+    /// The member has no role yet, so the tree may contain uncommitted changes.
     Unsettled,
 }
 
-/// A tree on its way to this member.
+/// The state of an incoming tree transfer.
 #[allow(missing_debug_implementations)]
 pub(super) struct Transfer {
     tree: tree::Config,
@@ -46,21 +46,21 @@ impl std::fmt::Debug for Transfer {
     }
 }
 
-/// A tree that is arriving.
+/// A tree that is being received.
 struct Fetching {
     link: LinkId,
     at: Zxid,
     receiver: SnapshotReceiver,
 }
 
-/// A tree that has replaced ours, and whose snapshot is not complete.
+/// A tree that has replaced ours, but whose snapshot is not complete yet.
 #[derive(Debug)]
 struct Installing {
     link: LinkId,
     at: Zxid,
-    /// Bytes that arrived after it, for the engine.
+    /// Bytes for the engine that arrived after the tree.
     rest: Vec<Bytes>,
-    /// Whether its snapshot has begun. It has to wait if one of the old tree is still being
+    /// Whether its snapshot has begun. It must wait while a snapshot of the old tree is still being
     /// written.
     begun: bool,
 }
@@ -70,14 +70,14 @@ impl Transfer {
         Transfer { tree, field_size_max, fetching: None, installing: None }
     }
 
-    /// Whether a tree is arriving, or is not on the disk yet.
+    /// Whether a tree is being received, or has been received but is not on disk yet.
     pub(super) fn is_under_way(&self) -> bool {
         self.fetching.is_some() || self.installing.is_some()
     }
 }
 
 impl<S: Shared> Member<S> {
-    /// The link on which a tree is arriving.
+    /// The link on which a tree is being received.
     #[must_use]
     pub fn fetches_on(&self) -> Option<LinkId> {
         self.transfer.fetching.as_ref().map(|fetching| fetching.link)
@@ -106,8 +106,8 @@ impl<S: Shared> Member<S> {
             receiver = receiver.exactly();
         }
         self.transfer.fetching = Some(Fetching { link, at, receiver });
-        // Read-only mode ends first, since `rest` may hold the whole tree. Its clients would read the
-        // new tree, and their watches would miss what has changed.
+        // End read-only mode first, since `rest` may hold the whole tree. Otherwise read-only
+        // clients would see the new tree, and their watches would miss the changes.
         self.keeper.has_found_others();
         self.answer_ready(now);
         self.feed(now, rest, out);
@@ -136,7 +136,7 @@ impl<S: Shared> Member<S> {
         let link = fetching.link;
         match fetching.receiver.feed(bytes) {
             Ok(SnapshotProgress::More) => {
-                // An empty message, by which the engine sees that the other member is alive.
+                // An empty message shows the engine that the other member is alive.
                 let bytes = Bytes::new();
                 self.engine_handle(now, broadcast::Input::Received { link, bytes });
             }
@@ -149,7 +149,8 @@ impl<S: Shared> Member<S> {
             Ok(SnapshotProgress::Done { tree, rest }) => {
                 let at = fetching.at;
                 self.transfer.fetching = None;
-                // Only now: the engine does not deliver them again if the tree fails to arrive.
+                // Drop pending deliveries only now: the engine would not deliver them again if the
+                // transfer failed.
                 self.gated.clear();
                 self.replace_tree(*tree);
                 let rest = vec![rest];
@@ -174,7 +175,7 @@ impl<S: Shared> Member<S> {
         self.shared.write(|ours, _, _| *ours = tree);
     }
 
-    /// Begins the snapshot of a tree that has arrived, unless another snapshot is being written.
+    /// Begins the snapshot of a received tree, unless another snapshot is being written.
     fn install(&mut self, now: Time, out: &mut Vec<Output>) {
         if let Some(installing) = &mut self.transfer.installing
             && !installing.begun
@@ -186,8 +187,9 @@ impl<S: Shared> Member<S> {
         }
     }
 
-    /// The journal has failed. What it was told of a state that comes is not on the disk, so that state
-    /// must not get there either: the next start would find a log that does not lead to it.
+    /// Abandons a transfer after the journal has failed. The journal's records about the incoming
+    /// state are not on disk, so that state must not reach the disk either: the next start would
+    /// find a log that does not lead to it.
     pub(super) fn abandon_transfer(&mut self) {
         self.transfer.fetching = None;
         if self.transfer.installing.take_if(|installing| !installing.begun).is_some() {
@@ -195,7 +197,7 @@ impl<S: Shared> Member<S> {
         }
     }
 
-    /// Goes on after a snapshot is complete: an ordinary one, or that of a tree that has arrived.
+    /// Handles a completed snapshot, either an ordinary one or that of a received tree.
     pub(super) fn snapshot_taken(&mut self, now: Time, zxid: Zxid, out: &mut Vec<Output>) {
         self.snapshots.end(now);
         self.events.push(Event::SnapshotTaken { zxid });
@@ -209,7 +211,7 @@ impl<S: Shared> Member<S> {
         };
         let Member { shared, engine, .. } = self;
         shared.read(|tree| engine.replaced(tree));
-        // From here on, what the disk holds of the old history is void.
+        // From here on, the old history on disk is invalid.
         out.push(Output::Install { at });
         let rest = match rest.len() {
             1 => rest.into_iter().next().unwrap_or_default(),
@@ -218,7 +220,7 @@ impl<S: Shared> Member<S> {
         self.tell_engine(now, broadcast::Input::SnapshotInstalled { link, at, rest }, out);
     }
 
-    /// Goes on after a snapshot could not be written.
+    /// Handles a snapshot that could not be written.
     pub(super) fn snapshot_failed(
         &mut self,
         now: Time,
@@ -236,7 +238,7 @@ impl<S: Shared> Member<S> {
         }
     }
 
-    /// Has the host read the state at an earlier position from the disk.
+    /// Asks the host to read the state at an earlier position from disk.
     pub(super) fn reset(&mut self, at: Zxid, out: &mut Vec<Output>) {
         self.gated.clear();
         out.push(Output::Reload { at });
@@ -255,8 +257,9 @@ impl<S: Shared> Member<S> {
         self.tell_engine(now, broadcast::Input::ResetDone { recent }, out);
     }
 
-    /// Begins a snapshot that the host takes at once, whatever the checkpoints say. If it begins,
-    /// the member expects [`crate::Input::SnapshotTaken`] or [`crate::Input::SnapshotFailed`].
+    /// Begins a snapshot that the host takes immediately, regardless of the snapshot schedule. If
+    /// it begins, the member expects [`crate::Input::SnapshotTaken`] or
+    /// [`crate::Input::SnapshotFailed`].
     pub fn checkpoint(&mut self, now: Time) -> Began {
         if !self.settled {
             Began::Unsettled
@@ -267,12 +270,12 @@ impl<S: Shared> Member<S> {
         }
     }
 
-    /// Goes on with another tree, which the host has made durable in place of everything that was on
-    /// the disk. Clients connect again, and find the sessions of that tree. Only for a server alone:
+    /// Continues with another tree, which the host has made durable in place of everything on disk.
+    /// Clients reconnect and find the sessions of that tree. Only for a standalone server, because
     /// the other members of an ensemble would keep the old tree.
     ///
     /// # Panics
-    /// In an ensemble, and if something is under way.
+    /// In an ensemble, or if any request is in flight.
     pub fn replace(&mut self, now: Time, tree: Tree, out: &mut Vec<Output>) {
         assert!(self.engine.status().is_none(), "only a server alone replaces its tree by itself");
         assert!(self.gated.is_empty() && self.keeper.outstanding() == 0, "nothing is under way");

@@ -1,14 +1,14 @@
-//! A view of a disk that ignores writes, and reports them as successful.
+//! A view of a disk that ignores writes and reports them as successful.
 //!
-//! With it a recovery, which repairs what a crash has left, can run over data that must not change.
-//! It reads what was there before, and cannot read back what it wrote itself.
+//! It lets recovery, which repairs the effects of a crash, run on data that must not change. Reads
+//! return the original contents, never the ignored writes.
 
 use base::Zxid;
 use std::io;
 use std::path::{Path, PathBuf};
 use storage::{Dirs, Disk, DiskFile, Entry, Error, list_snapshots};
 
-/// A view of a disk, and the files that it does not list.
+/// A read-only view of a disk, and the files that it hides from listings.
 #[derive(Clone, Debug)]
 pub(super) struct Frozen<D>(D, Vec<PathBuf>);
 
@@ -25,7 +25,7 @@ impl<D: Disk> Frozen<D> {
     }
 }
 
-/// A file of the disk; `None` for a file that was only reported as created.
+/// A file on the disk, or `None` for a file whose creation was ignored.
 #[derive(Debug)]
 pub(super) struct FrozenFile<F>(Option<F>);
 

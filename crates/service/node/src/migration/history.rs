@@ -1,5 +1,5 @@
-//! Reads a state out of a member's snapshots and journal, for backups. The member may be running,
-//! and its configuration is not known.
+//! Reconstructs a state from a member's snapshots and journal, for backups. The member may be
+//! running, and its configuration is unknown.
 
 use super::MigrateError;
 use super::frozen::Frozen;
@@ -17,7 +17,7 @@ use wire::quorum::{Membership, OrderedRequest};
 /// The data of an engine that keeps a journal.
 #[derive(Debug)]
 pub struct History<'a, D> {
-    /// It is only read.
+    /// The disk, which is only read.
     pub disk: &'a D,
     /// The engine's own directories.
     pub dirs: Dirs,
@@ -39,7 +39,7 @@ impl<D: Disk> History<'_, D> {
         self.apply(tree, items)
     }
 
-    /// The state after this zxid; `None` if the snapshots and the journal do not lead there.
+    /// The state after this zxid; `None` if the snapshots and the journal cannot reproduce it.
     ///
     /// # Errors
     /// As for [`History::latest`].
@@ -58,7 +58,7 @@ impl<D: Disk> History<'_, D> {
     /// # Errors
     /// As for [`History::latest`].
     pub fn at(&self, time: WallTime) -> Result<Option<Tree>, MigrateError> {
-        // A snapshot has no time. It is early enough if the entry after it is.
+        // A snapshot has no timestamp. It is early enough if the entry after it is.
         for snapshot in self.snapshots()? {
             let (tree, mut items) = self.after_snapshot(snapshot)?;
             let is_later = |(_, item): &(Zxid, Item)| self.time_of(item) > Some(time.0);
@@ -70,7 +70,7 @@ impl<D: Disk> History<'_, D> {
         Ok(None)
     }
 
-    /// The newest comes first.
+    /// The zxids of the snapshots, newest first.
     fn snapshots(&self) -> Result<Vec<Zxid>, MigrateError> {
         let snapshots = list_snapshots(self.disk, &self.dirs.snapshots())?;
         Ok(snapshots.into_iter().map(|snapshot| snapshot.zxid).collect())
@@ -98,7 +98,7 @@ impl<D: Disk> History<'_, D> {
         if log.is_lost {
             return Err(incomplete());
         }
-        // The members matter for elections only.
+        // The membership matters only for elections.
         let alone = format!("server.{}=localhost:1:2", member.0);
         let members = shown(&tree).or_else(|| Membership::of_text(alone.as_bytes(), true));
         let items = rules.items(member, &members.ok_or_else(incomplete)?, &log)?;
@@ -113,7 +113,8 @@ impl<D: Disk> History<'_, D> {
     }
 
     fn apply(&self, mut tree: Tree, items: Vec<(Zxid, Item)>) -> Result<Tree, MigrateError> {
-        // It counts only for Totem's data of releases that did not record their settings.
+        // This configuration matters only for Totem data from releases that did not record their
+        // settings.
         let keeper = keeper::Config {
             owners: self.tree.owners,
             alone: false,

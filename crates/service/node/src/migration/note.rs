@@ -1,8 +1,9 @@
-//! The note about a move that is not complete. It tells a start which engine's data counts.
+//! The marker file (the note) of an incomplete migration. At startup it determines which engine's
+//! data is valid.
 //!
-//! The note is written before anything of the new data, and removed after the old data was moved
-//! aside. While it exists, the new data counts as soon as its snapshot is there, and the old data
-//! until then. Without a note there is data of one engine only.
+//! The note is written before any new data, and removed after the old data has been moved aside.
+//! While it exists, the old data is valid until the new data's snapshot exists, and the new data
+//! from then on. Without a note, only one engine has data.
 
 use super::MigrateError;
 use broadcast::EngineKind;
@@ -10,18 +11,18 @@ use std::fmt::Write;
 use std::path::{Path, PathBuf};
 use storage::{Dirs, Disk, DiskFile, Error, list_snapshots, write_text};
 
-/// The directories of each engine's data: a folder of its own, or the member's directories
-/// themselves ([`broadcast::Capabilities::folder`]).
+/// The directories of each engine's data: a subdirectory, or the member's directories themselves
+/// ([`broadcast::Capabilities::folder`]).
 #[derive(Clone, Debug)]
 pub struct EngineDirs {
     /// The member's `dataDir` and `dataLogDir`.
     pub member: Dirs,
 }
 
-/// A move that is under way, or was when its process ended.
+/// A migration that is in progress, or was when its process exited.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Note {
-    /// The engine to which the data goes.
+    /// The target engine.
     pub(super) to: EngineKind,
     /// The number in the names of the directories for the old data.
     pub(super) number: u32,
@@ -38,7 +39,7 @@ impl EngineDirs {
         Dirs { data: place(&self.member.data), log: place(&self.member.log) }
     }
 
-    /// The engine whose data counts here; `None` if there is no data.
+    /// The engine whose data is valid here; `None` if there is no data.
     ///
     /// # Errors
     /// [`MigrateError::TwoData`] if there is data of two engines without a note;
@@ -153,33 +154,33 @@ impl Note {
     }
 }
 
-/// The place beside `version-2` for its files, where no server looks.
+/// The directory next to `version-2` to which its files are moved aside. Servers ignore it.
 pub(super) fn aside(root: &Path, number: u32) -> PathBuf {
     let mut name = ASIDE.to_owned();
     let _ = write!(name, "{number}"); // writing to a String cannot fail
     root.join(name)
 }
 
-/// The place inside `version-2` for its files, if that is on another disk than the directory around
-/// it, or a link to one: files can only be renamed within a disk. Servers ignore directories in
-/// there.
+/// The directory inside `version-2` to which its files are moved aside if `version-2` is on a
+/// different file system than its parent, or is a link to one. Files can only be renamed within a
+/// file system. Servers ignore subdirectories there.
 pub(super) fn aside_inside(dir: &Path, number: u32) -> PathBuf {
     dir.join(format!("{INSIDE}{number}"))
 }
 
-/// Whether there is data. A move writes the snapshot last, so if there is one, everything else is
-/// complete, too.
+/// Whether data exists. A migration writes the snapshot last, so if a snapshot exists, everything
+/// else is complete too.
 pub(super) fn has_data<D: Disk>(disk: &D, dirs: &Dirs) -> Result<bool, Error> {
     let dir = dirs.snapshots();
     let failed = |source| Error::Io { path: dir.clone(), source };
     Ok(disk.exists(&dir).map_err(failed)? && !list_snapshots(disk, &dir)?.is_empty())
 }
 
-/// The name of the note, in `dataDir`.
+/// The file name of the note, in `dataDir`.
 const NOTE: &str = "quorate.migration";
-/// The name of a place for old data beside `version-2`, without its number.
+/// The name prefix of a directory for old data next to `version-2`.
 const ASIDE: &str = "version-2.moved-";
-/// The name of a place for old data inside `version-2`, without its number.
+/// The name prefix of a directory for old data inside `version-2`.
 const INSIDE: &str = "moved-";
-/// More bytes than any note has.
+/// An upper limit on the size of a note, in bytes.
 const NOTE_SIZE_MAX: usize = 64;

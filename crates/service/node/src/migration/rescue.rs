@@ -1,8 +1,9 @@
-//! Makes a stopped member the only voter of a new ensemble, after its old one has lost its quorum.
+//! Makes a stopped member the only voter of a new ensemble, after its old ensemble has lost its
+//! quorum.
 //!
-//! The new tree is first written to a directory of its own, in ZooKeeper's format. While that copy
-//! exists no server starts, and a repeated call goes on from it. So after a crash there is the old
-//! data, or the copy, or the new data.
+//! The new tree is first copied to a separate directory, in ZooKeeper's format. While that copy
+//! exists, the server refuses to start, and a retry resumes from the copy. After a crash the disk
+//! therefore holds the old data, the copy, or the new data.
 
 use super::note::has_data;
 use super::source::{End, Reading, Source};
@@ -20,12 +21,12 @@ use wire::{ErrorCode, Txn, TxnHeader, TxnRecord};
 pub struct Survivor {
     engine: EngineKind,
     source: Source,
-    /// Whether the source is the copy of an interrupted call.
+    /// Whether the source is the copy left by an interrupted call.
     is_copy: bool,
 }
 
 impl Survivor {
-    /// How far the data is. It includes entries that the old ensemble may never have committed.
+    /// A summary of the data. It includes entries that the old ensemble may never have committed.
     #[must_use]
     pub fn standing(&self) -> &Standing {
         &self.source.standing
@@ -45,7 +46,7 @@ impl Survivor {
 }
 
 impl EngineDirs {
-    /// The directory of the copy from which an interrupted recovery goes on, if there is one.
+    /// The directory of the copy from which an interrupted recovery resumes, if there is one.
     ///
     /// # Errors
     /// If the disk fails.
@@ -65,7 +66,7 @@ impl Migration {
     /// Reads this member's data of `engine`, to start a new ensemble from it. Writes nothing.
     ///
     /// # Errors
-    /// If there is no data, or something is wrong with it.
+    /// If there is no data, or the data is invalid.
     pub fn survivor<D: Disk>(
         &self,
         disk: &D,
@@ -80,11 +81,11 @@ impl Migration {
         Ok(Survivor { engine, source, is_copy })
     }
 
-    /// Replaces this member's data by that of a new ensemble, whose identity is made of `random`.
-    /// Returns the directories in which the old data is now.
+    /// Replaces this member's data with that of a new ensemble, whose identity is derived from
+    /// `random`. Returns the directories that now hold the old data.
     ///
     /// # Errors
-    /// If the disk fails. Call [`Migration::survivor`] and this again: they go on from there.
+    /// If the disk fails. To resume, call [`Migration::survivor`] and this method again.
     pub fn start_anew<D: Disk>(
         &self,
         disk: &D,
@@ -119,7 +120,7 @@ impl Migration {
         Ok(set_aside)
     }
 
-    /// The membership in which this member is the only one.
+    /// The membership that contains only this member.
     fn alone(&self) -> Membership {
         let me = self.me.0.cast_signed();
         let own = self.initial.server(me).expect("a member's file lists it").to_string();
@@ -128,8 +129,8 @@ impl Migration {
     }
 }
 
-/// Moves the tree to a zxid beyond any that the old ensemble has used. Clients that have seen the
-/// lost writes can then connect, and fencing tokens keep growing.
+/// Advances the tree to a zxid beyond any that the old ensemble has used. Clients that have seen
+/// the lost writes can then connect, and fencing tokens keep increasing.
 fn advance(source: &mut Source, is_dynamic: bool, wall: WallTime) -> Result<(), MigrateError> {
     let of_end = match source.standing.end {
         End::Epoch(epoch) => epoch.cast_unsigned(),
@@ -140,7 +141,7 @@ fn advance(source: &mut Source, is_dynamic: bool, wall: WallTime) -> Result<(), 
     let at = Zxid(i64::from(number) << 32 | 1);
     let version = if is_dynamic { at.0 } else { 0 };
     let text = source.membership.clone().with_version(version).to_string();
-    // Snapshots are named after the last transaction, so this takes one that changes nothing.
+    // Snapshots are named after the last transaction, so apply a no-op transaction.
     let txn = Txn::Error(ErrorCode::SystemError.number());
     let header =
         TxnHeader { client_id: 0, cxid: 0, zxid: at.0, time: wall.0, op: txn.op().number() };

@@ -1,4 +1,4 @@
-//! Reads the data to move: the tree to which a stopped member's data leads, and how far that is.
+//! Reads the data to migrate: the tree that a stopped member's files produce, and its position.
 
 use super::frozen::Frozen;
 use super::note::has_data;
@@ -17,8 +17,8 @@ use tree::Tree;
 use wire::TxnRecord;
 use wire::quorum::Membership;
 
-/// How far a member's data is, and what is in it. Members may each move their own data only if this
-/// is the same for all of them: the operator compares it.
+/// A summary of a member's data: its position and contents. Members may each migrate their own data
+/// only if all their summaries are equal, which the operator must check.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Standing {
     /// The engine whose data it is.
@@ -29,7 +29,7 @@ pub struct Standing {
     pub zxid: Zxid,
     /// The tree's digest.
     pub digest: u64,
-    /// Nodes of the tree.
+    /// The number of znodes in the tree.
     pub nodes: usize,
     /// The number of open sessions.
     pub sessions: usize,
@@ -66,7 +66,7 @@ impl fmt::Display for Standing {
     }
 }
 
-/// The data to move.
+/// The data to migrate.
 pub(super) struct Source {
     pub(super) tree: Tree,
     pub(super) membership: Membership,
@@ -75,12 +75,13 @@ pub(super) struct Source {
     pub(super) is_lost: bool,
 }
 
-/// What the data must be like.
+/// The requirements on the data.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Reading {
-    /// It holds all that its member has acknowledged, and its members suit every engine.
+    /// The data must hold everything that its member acknowledged, and its membership must suit
+    /// every engine.
     Whole,
-    /// It is the last that there is.
+    /// The data is the last remaining copy, so those requirements do not apply.
     Anyhow,
 }
 
@@ -194,7 +195,7 @@ impl Migration {
     }
 }
 
-/// Applies a journal's entries to a tree. The error is the position of a damaged one.
+/// Applies a journal's entries to a tree. The error is the position of a damaged entry.
 pub(super) fn apply_items(
     tree: &mut Tree,
     order: Order,

@@ -1,4 +1,4 @@
-//! Writes the moved data to its new place, and moves the old data aside.
+//! Writes the migrated data to its new directories, and moves the old data aside.
 
 use super::MigrateError;
 use super::note::{aside, aside_inside};
@@ -14,7 +14,7 @@ use storage::{
     Dirs, Disk, Error, Recovery, RecoveryOptions, is_unfinished, make_dir, write_number,
 };
 
-/// The first directory of these that is not empty. A server would take what is in it for data.
+/// The first of these directories that is not empty. A server would treat its contents as data.
 pub(super) fn in_use<D: Disk>(disk: &D, dirs: &Dirs) -> Result<Option<PathBuf>, Error> {
     for dir in both(dirs) {
         if !names(disk, &dir)?.is_empty() {
@@ -34,7 +34,8 @@ pub(super) fn make_dirs<D: Disk>(
     Recovery::open(disk.clone(), dirs.clone(), options).map(|_| ())
 }
 
-/// Removes the files in the directories. Snapshots go first: the rest is no data without them.
+/// Removes the files in the directories. Snapshots are removed first, because without them the
+/// other files do not count as data.
 pub(super) fn clear<D: Disk>(disk: &D, dirs: &Dirs) -> Result<(), Error> {
     for dir in both(dirs) {
         let is_snapshot = |name: &String| name.starts_with("snapshot.");
@@ -50,7 +51,7 @@ pub(super) fn clear<D: Disk>(disk: &D, dirs: &Dirs) -> Result<(), Error> {
     Ok(())
 }
 
-/// Writes ZooKeeper's epoch files, as a member has them whose log ended like the source's.
+/// Writes ZooKeeper's epoch files to match the end of the source's log.
 pub(super) fn write_epochs<D: Disk>(
     disk: &D,
     dirs: &Dirs,
@@ -98,7 +99,7 @@ pub(super) fn write_journal<D: Disk>(
     Ok(journal.close()?)
 }
 
-/// Writes the snapshot of the tree. The new data counts from then on.
+/// Writes the snapshot of the tree. The new data is valid from then on.
 pub(super) fn write_tree<D: Disk>(
     disk: &D,
     dirs: &Dirs,
@@ -109,7 +110,7 @@ pub(super) fn write_tree<D: Disk>(
     storage::mark_database(disk, dirs)
 }
 
-/// Moves the files in the directories to a place where no server looks. Returns these places.
+/// Moves the files in the directories to directories that servers ignore, and returns those.
 pub(super) fn set_aside<D: Disk>(
     disk: &D,
     dirs: &Dirs,
@@ -133,8 +134,8 @@ pub(super) fn set_aside<D: Disk>(
     Ok(places)
 }
 
-/// Moves the files of `dir` to `place`. If the first rename shows that this crosses a border of the
-/// disk, such as a subvolume or a project's quota, they go to `inside` instead, which is in `dir`
+/// Moves the files of `dir` to `place`. If the first rename shows that this crosses a file system
+/// boundary, such as a subvolume or a project quota, they go to `inside` instead, which is in `dir`
 /// itself. Unfinished files are removed.
 fn move_files<D: Disk>(
     disk: &D,
@@ -142,7 +143,7 @@ fn move_files<D: Disk>(
     mut names: Vec<String>,
     (mut place, inside): (PathBuf, PathBuf),
 ) -> Result<PathBuf, Error> {
-    // Snapshots are moved first, for no server builds a state from logs alone.
+    // Snapshots are moved first, because no server builds a state from logs alone.
     names.sort_by_key(|name| (!name.starts_with("snapshot."), name.clone()));
     make_place(disk, &place)?;
     for name in names {
@@ -166,20 +167,21 @@ fn move_files<D: Disk>(
 
 fn make_place<D: Disk>(disk: &D, place: &Path) -> Result<(), Error> {
     make_dir(disk, place)?;
-    // Even if it exists: an earlier call may have made it, and ended before it was durable.
+    // Sync even if the directory exists: an earlier call may have created it and stopped before it
+    // was durable.
     place.parent().map_or(Ok(()), |above| sync_dir(disk, above))
 }
 
-/// The place for the files of `dir`, which is the `version-2` of `root`: beside it if files can be
-/// renamed to there, and else inside.
+/// The destination for the files of `dir`, which is the `version-2` of `root`: next to `dir` if
+/// files can be renamed there, otherwise inside it.
 fn place<D: Disk>(disk: &D, root: &Path, dir: &Path, number: u32) -> Result<PathBuf, Error> {
     let inside = aside_inside(dir, number);
     let failed = |source| Error::Io { path: inside.clone(), source };
     if disk.exists(&inside).map_err(failed)? {
         return Ok(inside);
     }
-    // The file does not exist. But the system first compares the disks, so the error tells whether
-    // there are two.
+    // The file does not exist, but the kernel compares the file systems first, so the error shows
+    // whether they differ.
     match disk.rename(&dir.join(NO_FILE), &root.join(NO_FILE)) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(aside(root, number)),
         renamed if is_elsewhere(&renamed) => Ok(inside),
@@ -191,8 +193,8 @@ fn is_elsewhere(renamed: &io::Result<()>) -> bool {
     renamed.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::CrossesDevices)
 }
 
-/// A number that only members have whose log begins with this state and these voters (FNV-1a). Its
-/// highest bit is set, so it is never one of the small numbers that have a meaning of their own.
+/// An FNV-1a hash that identifies members whose log begins with this state and these voters. Its
+/// highest bit is set, so it never equals one of the small reserved numbers.
 fn history(source: &Source, period: u64) -> u64 {
     let (standing, first) = (&source.standing, 0xcbf2_9ce4_8422_2325_u64);
     let voters: BTreeSet<i64> = standing.voters.iter().copied().collect();
@@ -204,7 +206,7 @@ fn history(source: &Source, period: u64) -> u64 {
     hash | 1 << 63
 }
 
-/// The directories: that of snapshots, then that of logs if it is another.
+/// The snapshot directory, and then the log directory if it is different.
 fn both(dirs: &Dirs) -> Vec<PathBuf> {
     let (snapshots, logs) = (dirs.snapshots(), dirs.logs());
     if snapshots == logs { vec![snapshots] } else { vec![snapshots, logs] }

@@ -1,4 +1,4 @@
-//! Moves data between engines, also on disks that fail on the way.
+//! Migrates data between engines, including on disks that fail partway through.
 
 mod rescue;
 
@@ -28,7 +28,7 @@ use wire::{Acl, Acls, Txn};
 const SESSION: i64 = 0x1234;
 const CLUSTER: [u8; 16] = [7; 16];
 const JOURNAL: Options = Options { segment_size: 1 << 16 };
-/// The last transaction of the moved data, the fourth of epoch 2.
+/// The last transaction of the migrated data, the fourth of epoch 2.
 const LAST: Zxid = Zxid(0x2_0000_0004);
 
 fn dirs_of(engine: EngineKind) -> Dirs {
@@ -51,7 +51,7 @@ fn migration(me: u64) -> Migration {
     }
 }
 
-/// ZooKeeper's files of a member: a snapshot, and a log after it.
+/// A member's ZooKeeper files: a snapshot, and a log after it.
 fn zab_disk(mode: MetadataMode) -> SimulatedDisk {
     let disk = SimulatedDisk::new(mode);
     recover_zab(&disk);
@@ -105,7 +105,7 @@ fn recover_journal(
     recover_slots(disk, &dirs, options, CONFIG, SNAPSHOT, journal, &mut || {}).ok().unwrap()
 }
 
-/// Everything in a tree: sessions, access lists, nodes and digest.
+/// Everything in a tree: sessions, ACLs, nodes and digest.
 fn contents(tree: &Tree) -> Vec<String> {
     let (disk, dir) = (SimulatedDisk::default(), Path::new("/"));
     let path = SnapshotTask::take(disk.clone(), dir, tree, SNAPSHOT).unwrap().path;
@@ -123,7 +123,7 @@ fn contents(tree: &Tree) -> Vec<String> {
     lines
 }
 
-/// The tree of the data that counts.
+/// The tree of the valid data.
 fn tree_in_force(disk: &SimulatedDisk) -> Tree {
     match migration(1).dirs.in_force(disk).unwrap().expect("one of the two is whole") {
         EngineKind::Zab => recover_zab(disk).tree,
@@ -133,7 +133,7 @@ fn tree_in_force(disk: &SimulatedDisk) -> Tree {
     }
 }
 
-/// Every file, to see what has changed.
+/// The contents of every file, to detect changes.
 fn files(disk: &SimulatedDisk) -> BTreeMap<String, Vec<u8>> {
     let mut files = BTreeMap::new();
     for root in ["/data", "/data/raft", "/data/paxos", "/data/totem", "/copy"] {
@@ -154,7 +154,7 @@ fn to_raft(disk: &SimulatedDisk) -> Moved {
     migration(1).run(disk, EngineKind::Raft, None).unwrap_or_else(|error| panic!("{error}"))
 }
 
-/// Lets a member go on over Raft, and appends an entry of a leader of term 5 that may be decided.
+/// Continues a member over Raft: appends an entry from a leader of term 5 that may be committed.
 fn go_on(disk: &SimulatedDisk) -> Bytes {
     let item = entry(LAST.0 + 1, "raft");
     let slots =
@@ -163,8 +163,8 @@ fn go_on(disk: &SimulatedDisk) -> Bytes {
     item
 }
 
-/// Lets a member go on over Paxos, and votes for an entry of a proposer of round 5 that may be
-/// chosen, and for one that is void, because it does not follow that.
+/// Continues a member over Paxos: votes for an entry from a proposer of round 5 that may be chosen,
+/// and for one that is void because it does not follow the first.
 fn vote_on(disk: &SimulatedDisk) -> Bytes {
     let item = entry(LAST.0 + 1, "paxos");
     let run = |first: u64, values: &[(u8, Zxid, &Bytes)]| {
@@ -228,7 +228,7 @@ fn there_and_back_nothing_of_the_tree_is_lost() {
     assert_eq!((found.log.registers[raft::TERM], found.log.is_lost), (2, false));
     assert!(found.log.registers[raft::HISTORY] != 0 && found.log.slots.is_empty());
     drop(found);
-    // Entries that are not decided count as history, as in ZAB.
+    // Uncommitted entries count as history, as in ZAB.
     let item = go_on(&disk);
     let mut after = before;
     apply(&mut after, &item);
@@ -282,7 +282,7 @@ fn another_members_data_can_be_taken_instead_of_ones_own() {
     let before = recover_zab(&disk).tree;
     to_raft(&disk);
     go_on(&disk);
-    // A copy of member 1's, on the disk of member 2, which has stayed behind.
+    // A copy of member 1's data, on the disk of member 2, which was lagging.
     let second = SimulatedDisk::default();
     for (name, bytes) in files(&disk).iter().filter(|(name, _)| name.contains("raft/version-2/")) {
         second.install(Path::new(&name.replace("/data", "/copy")), bytes);
@@ -303,8 +303,8 @@ fn another_members_data_can_be_taken_instead_of_ones_own() {
     assert_eq!(found.tree.sessions().count(), before.sessions().count());
 }
 
-/// Moves on a disk that fails, then loses power; whatever is found then counts, and the move can be
-/// ended.
+/// Migrates on a disk that fails and then loses power. The data found afterwards must be valid, and
+/// a retry must finish the migration.
 fn survives(make: impl Fn(MetadataMode) -> SimulatedDisk, to: EngineKind) {
     let expected = contents(&tree_and_tail(&make(MetadataMode::Ordered)));
     let (mut failed, mut unfinished) = (0, 0);
@@ -332,7 +332,7 @@ fn survives(make: impl Fn(MetadataMode) -> SimulatedDisk, to: EngineKind) {
                 if done.is_err() {
                     match migration(1).run(&after, to, None) {
                         Ok(_) => {}
-                        // Everything was done, and only the result was not returned.
+                        // The migration had finished, but its result was not returned.
                         Err(MigrateError::AlreadyThere { .. }) => {}
                         Err(error) => panic!("{operation:?} {budget}: {error}"),
                     }
@@ -352,7 +352,7 @@ fn survives(make: impl Fn(MetadataMode) -> SimulatedDisk, to: EngineKind) {
     assert!(failed > 20 && unfinished > 20, "{failed} failures, {unfinished} came to nothing");
 }
 
-/// The tree of the data that counts, with all that its log holds.
+/// The tree of the valid data, with its whole log applied.
 fn tree_and_tail(disk: &SimulatedDisk) -> Tree {
     let mut tree = tree_in_force(disk);
     match migration(1).dirs.in_force(disk).unwrap() {
@@ -454,7 +454,7 @@ fn bad_data_is_refused_and_nothing_is_changed() {
     let lost = raft.fork();
     lost.remove(Path::new("/data/raft/version-2/journal.0000000000000001")).unwrap();
     is_refused(&lost, &migration(1), to_zab_of, "has lost its data");
-    // A start notes it for good.
+    // A start records the loss permanently.
     assert!(recover_raft(&lost, 1).log.is_lost);
     is_refused(&lost, &migration(1), to_zab_of, "has lost its data");
     raft.install(Path::new("/data/quorate.migration"), b"elsewhere 1");

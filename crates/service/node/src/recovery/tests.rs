@@ -1,4 +1,4 @@
-//! What a member finds at a start, and what it reads from its log for others.
+//! Tests of startup recovery, and of reading the log for other members.
 
 use super::{Durable, read_log, recover_member};
 use crate::testing::{CONFIG, SNAPSHOT, append, apply, dirs, entry, journal};
@@ -55,7 +55,7 @@ fn a_flipped_bit_of_the_only_snapshot_is_refused_with_the_name_of_the_file() {
     let whole = SimulatedDisk::default();
     durable(&whole);
     let path = dirs().snapshots().join("snapshot.0");
-    // The checksum is followed by a slash with its length, which no reader uses.
+    // The checksum is followed by a length-prefixed slash, which no reader uses.
     let covered = whole.contents(&path).unwrap().len() - 5;
     let bits = covered as u64 * 8;
     for bit in 0..bits {
@@ -98,8 +98,7 @@ fn a_member_that_lost_its_database_is_not_a_new_one() {
         assert_eq!(durable(&disk), (Outcome::Unknown, unknown));
         assert!(!names(&disk).contains("snapshot"), "it would be a state at the next start");
     }
-    // The state of a leader makes it a member again, together with the epoch that the leader sends
-    // after it.
+    // A leader's state, followed by the leader's epoch, makes it a full member again.
     let mut tree = Tree::new(CONFIG);
     apply(&mut tree, &entry(0x1_0000_0003, "leader"));
     let mut journal = journal(&disk);
@@ -115,7 +114,7 @@ fn a_member_that_lost_its_database_is_not_a_new_one() {
     let (lsn, name) = (Lsn(2), "currentEpoch");
     self::journal(&disk).perform(Output::Register { lsn, name, value: 1 }).unwrap();
     assert_eq!(found(&disk), (Outcome::Restored, last, false));
-    // An operator can also say that the ensemble begins anew.
+    // An operator can also declare that the ensemble starts from scratch.
     for name in ["snapshot.100000003", "acceptedEpoch", "currentEpoch"] {
         disk.remove(&dirs().snapshots().join(name)).unwrap();
     }

@@ -1,4 +1,4 @@
-//! The receiving side: a parser that keeps only the element that is not complete yet.
+//! The receiving side: an incremental parser that buffers only the current incomplete element.
 
 use super::{END_MARK, SIGNATURE};
 use crate::recovery::kill_orphans;
@@ -8,24 +8,24 @@ use jute::{Decode, Reader};
 use tree::{Tree, TreeBuilder};
 use wire::{Acl, AclRef, NodeRecord, StatPersisted};
 
-/// Builds a tree from a stream that arrives piece by piece. It waits for as many bytes as a length
-/// field claims, up to a limit, but never allocates them ahead.
+/// Builds a tree from a stream that arrives in pieces. It waits for as many bytes as a length field
+/// claims, up to a limit, but never allocates them in advance.
 #[allow(missing_debug_implementations)]
 pub struct SnapshotReceiver {
     /// `None` after the stream has ended or was refused.
     builder: Option<TreeBuilder>,
     at: Zxid,
-    /// Whether the stream says of which position the tree is, and holds nothing later.
+    /// Whether the stream states the tree's position and holds no later changes.
     is_exact: bool,
     length_max: usize,
     section: Section,
-    /// The beginning of an element that is not complete.
+    /// The beginning of an incomplete element.
     pending: Vec<u8>,
     /// The position of that element in the stream.
     position: u64,
 }
 
-/// What the stream holds next, and how many of it.
+/// The next section of the stream, with the number of elements left in it.
 #[derive(Debug)]
 enum Section {
     SessionCount,
@@ -39,7 +39,7 @@ enum Section {
     Complete,
 }
 
-/// An access list that is not complete.
+/// An incomplete ACL.
 #[derive(Debug)]
 struct AclParts {
     id: i64,
@@ -48,25 +48,25 @@ struct AclParts {
     lists_left: usize,
 }
 
-/// How far a [`SnapshotReceiver`] is.
+/// The progress of a [`SnapshotReceiver`].
 #[derive(Debug)]
 pub enum SnapshotProgress {
-    /// The stream goes on.
+    /// The stream needs more bytes.
     More,
-    /// The stream has ended, and takes no more bytes.
+    /// The stream has ended, and the receiver accepts no more bytes.
     Done {
-        /// The tree. It may hold some changes that come after its last zxid.
+        /// The tree. It may hold some changes that are later than its last zxid.
         tree: Box<Tree>,
         /// The bytes after the stream.
         rest: Bytes,
     },
 }
 
-/// The stream is no valid snapshot: the sender is at fault, or does not speak this protocol.
+/// The stream is not a valid snapshot: the sender is faulty, or does not speak this protocol.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the received snapshot is malformed at byte {position}: {fault}")]
 pub struct SnapshotError {
-    /// Where the bad element begins.
+    /// The stream offset of the bad element.
     pub position: u64,
     /// What is wrong with it.
     pub fault: SnapshotFault,
@@ -75,7 +75,7 @@ pub struct SnapshotError {
 /// What is wrong with a received snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SnapshotFault {
-    /// A count or a length that is impossible.
+    /// An invalid count or length.
     #[error("impossible length {0}")]
     Length(i32),
     /// A string or buffer that is longer than the limit.
@@ -86,7 +86,7 @@ pub enum SnapshotFault {
         /// The limit, in bytes.
         max: usize,
     },
-    /// An access list that is null.
+    /// A null ACL.
     #[error("a null access list")]
     NullAcl,
     /// The end of the stream is not the signature.
@@ -98,8 +98,8 @@ pub enum SnapshotFault {
 }
 
 impl SnapshotReceiver {
-    /// Waits for a stream. `at` is the zxid of the SNAP packet: everything up to there is in the
-    /// tree.
+    /// Creates a receiver for one stream. `at` is the zxid of the SNAP packet: the tree contains
+    /// everything up to that zxid.
     #[must_use]
     pub fn new(config: tree::Config, at: Zxid) -> SnapshotReceiver {
         SnapshotReceiver {
@@ -113,24 +113,24 @@ impl SnapshotReceiver {
         }
     }
 
-    /// Expects a tree of exactly one position, which the stream names, from a member that
-    /// [walks exactly](Tree::walk_exactly).
+    /// Expects a tree at exactly the position that the stream states, from a member that [walks
+    /// exactly](Tree::walk_exactly).
     #[must_use]
     pub fn exactly(self) -> SnapshotReceiver {
         SnapshotReceiver { is_exact: true, ..self }
     }
 
-    /// Accepts paths, data, schemes and ids of up to this many bytes: `jute.maxbuffer` and
-    /// `zookeeper.jute.maxbuffer.extrasize` together.
+    /// Accepts paths, data, schemes and ids of up to this many bytes: the sum of `jute.maxbuffer`
+    /// and `zookeeper.jute.maxbuffer.extrasize`.
     #[must_use]
     pub fn with_length_max(self, length_max: usize) -> SnapshotReceiver {
         SnapshotReceiver { length_max, ..self }
     }
 
-    /// Takes the next bytes.
+    /// Consumes the next bytes.
     ///
     /// # Errors
-    /// If they are no valid snapshot. The receiver cannot be used any more.
+    /// If they are not part of a valid snapshot. The receiver is then unusable.
     ///
     /// # Panics
     /// If the stream has ended or was refused.
@@ -148,8 +148,8 @@ impl SnapshotReceiver {
         let taken = (self.position - begin) as usize;
         let left = input.len() - taken;
         if matches!(self.section, Section::Complete) {
-            // The bytes that were kept are no whole element, so the end of the stream is among the
-            // new ones.
+            // The buffered bytes were not a whole element, so the end of the stream is among the
+            // new bytes.
             let rest = bytes.slice(bytes.len() - left..);
             return self.finish(builder, rest);
         }
@@ -166,9 +166,9 @@ impl SnapshotReceiver {
         let tree = builder.finish(self.at);
         let mut tree =
             tree.map_err(|error| SnapshotError { position: self.position, fault: error.into() })?;
-        // Sessions and nodes that are later than `at` arrive again as transactions, which create
-        // them again. An exact tree has none: what looks like one is a node with a time to live that
-        // this member's file does not know, and the other members keep it.
+        // Sessions and nodes later than `at` arrive again as transactions, which recreate them. An
+        // exact tree has no orphans: an apparent orphan is a TTL node that this member's
+        // configuration does not recognize, and the other members keep it.
         if !self.is_exact {
             kill_orphans(&mut tree);
         }
@@ -176,7 +176,7 @@ impl SnapshotReceiver {
         Ok(SnapshotProgress::Done { tree: Box::new(tree), rest })
     }
 
-    /// Takes all complete elements.
+    /// Parses all complete elements.
     fn parse(&mut self, builder: &mut TreeBuilder, input: &[u8]) -> Result<(), SnapshotFault> {
         let mut rest = input;
         while let Some(size) = self.element(builder, rest)? {
@@ -186,8 +186,8 @@ impl SnapshotReceiver {
         Ok(())
     }
 
-    /// Takes the element that `input` begins with, and returns its size; `None` if it is not
-    /// complete, or the stream has ended.
+    /// Parses the first element of `input` and returns its size, or `None` if it is incomplete or
+    /// the stream has ended.
     fn element(
         &mut self,
         builder: &mut TreeBuilder,
@@ -339,9 +339,9 @@ const COUNT_SIZE: usize = 4;
 const POSITION_SIZE: usize = 8;
 const PERMS_SIZE: usize = 4;
 const SESSION_SIZE: usize = 12;
-/// An id and a count.
+/// The size of an ACL's id and entry count.
 const ACL_HEAD_SIZE: usize = 12;
-/// The id of a node's access list, and its stat.
+/// The size of a node's ACL id and stat.
 const NODE_FIXED_SIZE: usize = 68;
-/// The longest path, data, scheme or id by default, in bytes, as in ZooKeeper.
+/// The default maximum length of a path, data, scheme or id, in bytes, as in ZooKeeper.
 const LENGTH_MAX: usize = 2 * 0xf_ffff;

@@ -1,4 +1,4 @@
-//! The sending side walks over the tree, and encodes it piece by piece.
+//! The sending side: walks the tree and encodes it in chunks.
 
 use super::{END_MARK, SIGNATURE};
 use base::Zxid;
@@ -6,9 +6,9 @@ use bytes::Bytes;
 use jute::{Encode, Writer, put_int, put_long, put_string};
 use tree::{Tree, Walk};
 
-/// Sends a tree while it changes. Writes go on between two pieces, so the stream holds everything
-/// that was applied when it began, and perhaps some later changes. The receiver gets those again as
-/// transactions, and applies them again. Dropping the sender releases its cursor in the tree.
+/// Sends a tree while it changes. Writes continue between chunks, so the stream holds everything
+/// that was applied when it began, and possibly some later changes. The receiver gets those again
+/// as transactions and reapplies them. Dropping the sender releases its cursor in the tree.
 #[derive(Debug)]
 pub struct SnapshotSender {
     walk: Walk,
@@ -27,23 +27,23 @@ enum Section {
 }
 
 impl SnapshotSender {
-    /// Begins a stream of the tree as it is now. Any number of senders and snapshots may be under
-    /// way.
+    /// Begins a stream of the tree's current state. Any number of senders and snapshots may run
+    /// concurrently.
     #[must_use]
     pub fn new(tree: &Tree) -> SnapshotSender {
         SnapshotSender { walk: tree.begin_walk(), section: Section::SessionCount }
     }
 
-    /// The last zxid that was applied when it began, for the SNAP packet.
+    /// The last zxid that was applied when the stream began, for the SNAP packet.
     #[must_use]
     pub fn zxid(&self) -> Zxid {
         self.walk.start
     }
 
-    /// The next piece of the stream: `target_bytes`, and up to a MiB more. `None` at the end, and
-    /// also if the tree was replaced by another. In that case [`SnapshotSender::is_complete`] is
-    /// false, and the caller must close the link: the receiver cannot know that the stream is
-    /// incomplete.
+    /// The next chunk of the stream: `target_bytes`, plus up to a MiB more. Returns `None` at the
+    /// end, and also if the tree was replaced. In that case [`SnapshotSender::is_complete`] is
+    /// false, and the caller must close the link, because the receiver cannot know that the stream
+    /// is incomplete.
     pub fn next_chunk(&mut self, tree: &Tree, target_bytes: usize) -> Option<Bytes> {
         let mut out = Vec::new();
         while out.len() < target_bytes.max(1) && self.section != Section::Ended {
@@ -114,5 +114,5 @@ fn count(n: usize) -> i32 {
     i32::try_from(n).expect("counts are bounded by memory far below 2^31")
 }
 
-/// Nodes that are encoded before the size of a piece is looked at again.
+/// The number of nodes encoded between checks of the chunk size.
 const NODES_PER_STEP: usize = 16;

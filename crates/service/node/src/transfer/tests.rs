@@ -1,4 +1,4 @@
-//! Turns trees into streams and streams into trees, among them one that ZooKeeper has sent.
+//! Converts trees to streams and back, including a stream that ZooKeeper sent.
 
 use super::{SnapshotError, SnapshotFault, SnapshotProgress, SnapshotReceiver, SnapshotSender};
 use crate::testing::{CONFIG, create as create_at, dirs, record};
@@ -14,7 +14,7 @@ use wire::{Acls, Txn};
 
 const SENT: &[u8] = include_bytes!("../../testdata/sent.300000000");
 const SNAPSHOT: &[u8] = include_bytes!("../../testdata/snapshot.200000001");
-/// What follows the stream in `SENT`: NEWLEADER.
+/// The size of the NEWLEADER packet that follows the stream in `SENT`.
 const BEHIND: usize = 88;
 
 fn apply(tree: &mut Tree, zxid: i64, session: i64, txn: Txn<'_>) {
@@ -70,7 +70,7 @@ fn elements(tree: &Tree) -> Vec<String> {
     let lists = std::mem::take(&mut walk.acls);
     let mut all: Vec<String> = Vec::new();
     while tree.walk_next(&mut walk, 10, &mut |mut node| {
-        // Each server numbers its access lists in its own way.
+        // Each server numbers its ACLs differently.
         let list = lists.iter().find(|(id, _)| *id == node.acl_id).map(|(_, list)| list);
         node.acl_id = 0;
         all.push(format!("{node:?} {list:?}"));
@@ -91,7 +91,7 @@ fn recovered(name: &str, bytes: &[u8]) -> Tree {
     tree
 }
 
-/// A stream's sessions, lists and nodes, each as its bytes and sorted, and what follows them.
+/// A stream's sessions, ACLs and nodes as sorted byte slices, and the bytes that follow them.
 fn split(bytes: &[u8]) -> ([Vec<&[u8]>; 3], &[u8]) {
     let mut parts = [Vec::new(), Vec::new(), Vec::new()];
     let mut reader = Reader::new(bytes);
@@ -183,7 +183,7 @@ fn section_13_what_is_applied_while_the_tree_is_sent_is_applied_again_by_the_rec
             let cversion = cversion(&tree);
             write(&mut tree, zxid, cversion, &mut rng);
         }
-        // Two are sent at once, and they end at different times.
+        // Two streams are sent at once, and they end at different times.
         let mut senders = [SnapshotSender::new(&tree), SnapshotSender::new(&tree)];
         let mut streams = [Vec::new(), Vec::new()];
         let at = zxid;
@@ -241,7 +241,7 @@ fn a_sender_says_when_its_tree_was_replaced() {
     assert!(sender.is_complete());
 }
 
-/// No sessions, one list of `entries` entries, and what follows.
+/// The error for a stream with no sessions, one ACL of `entries` entries, and then `rest`.
 fn malformed(entries: i32, rest: &[u8]) -> SnapshotError {
     let mut bytes = Vec::new();
     put_int(&mut bytes, 0);
@@ -293,7 +293,7 @@ fn no_byte_makes_the_receiver_panic() {
     }
 }
 
-/// Members that replay requests need the state of one position, and not some later changes.
+/// Members that replay requests need the state at exactly one position, without later changes.
 #[test]
 fn an_exact_tree_comes_as_it_was_and_says_of_which_position_it_is() {
     let mut tree = Tree::new(CONFIG);

@@ -1,5 +1,5 @@
-//! Runs a journal of slots on a disk that fails, tears and flips bits, against a model of what a
-//! start must find.
+//! Runs a journal of slots on a disk that fails, tears writes and flips bits, and checks recovery
+//! against a model.
 
 mod crashes;
 mod damage;
@@ -68,7 +68,8 @@ impl Log {
         log
     }
 
-    /// The state of this base is there. Slots behind it go on from it if the log holds its own slot.
+    /// Installs the state of this base. Later slots are kept if the log contains the base's own
+    /// slot.
     fn begin_at(&mut self, base: Base) {
         let same = |slot: &Slot| (slot.index, slot.period) == (base.index, base.period);
         if !self.slots.iter().any(same) {
@@ -86,17 +87,17 @@ fn state(tree: &Tree) -> State {
     (tree.last_zxid(), tree.digest())
 }
 
-/// What a disk may hold.
+/// The states that a disk may hold.
 #[derive(Clone, Debug)]
 struct Possible {
     /// The journal holds exactly one of these, and nothing in between.
     logs: Vec<Log>,
     trees: Vec<State>,
-    /// A state that must not be on the disk before its base is announced.
+    /// A state that must not reach the disk before its base is announced.
     coming: Option<State>,
 }
 
-/// What a start found.
+/// The result of a recovery.
 struct Found {
     journal: storage::journal::Journal<SimulatedDisk>,
     tree: Tree,
@@ -105,7 +106,7 @@ struct Found {
 }
 
 impl Possible {
-    /// Starts on the disk, and checks that what it finds is possible.
+    /// Recovers from the disk, and checks that the result is one of the possible states.
     fn check(&self, disk: &SimulatedDisk) -> Found {
         let found = recover(disk).unwrap_or_else(|error| panic!("a start: {error}"));
         let RecoveredSlots { tree, journal, torn, log: kept, .. } = found;
@@ -126,31 +127,32 @@ impl Possible {
     }
 }
 
-/// One thing that a member does with its journal.
+/// One operation of a member on its journal.
 #[derive(Clone, Copy, Debug)]
 enum Step {
-    /// Slots of this many bytes each.
+    /// Appends this many slots, of this many bytes each.
     Slots(u64, usize),
-    /// The last slots are cut off, and a later term begins.
+    /// Truncates this many slots, and begins a later term.
     Cut(u64),
     Commit,
     /// A sync on another thread, while another slot is appended.
     Beside,
-    /// A text in a file beside the journal.
+    /// Writes a text to a file outside the journal.
     Text,
-    /// A snapshot up to this many slots before the last, then the base.
+    /// Takes a snapshot this many slots before the last, and then writes the base.
     Snapshot(u64),
-    /// Work that another thread does for the journal.
+    /// Runs the journal's background tasks.
     Chores,
     /// A leader that is this many slots ahead sends its state.
     Ahead(u64),
     /// A leader sends the state of a slot that the log holds, this many before the last.
     Held(u64),
-    /// A leader sends the state of a position this many slots before the last, of another history.
+    /// A leader with a different history sends its state at a position this many slots before the
+    /// last.
     Foreign(u64),
 }
 
-/// A member with its disk, and the model of both.
+/// A test fixture: a member's journal, its disk, and a model of both.
 struct Life {
     disk: SimulatedDisk,
     journal: Recorder<SimulatedDisk>,
@@ -158,7 +160,8 @@ struct Life {
     /// The last slot that is applied to the tree.
     applied: u64,
     lsn: u64,
-    /// What the disk may hold after a crash. The last log is the one that was asked for.
+    /// The states that the disk may hold after a crash. The last log is the most recently requested
+    /// one.
     possible: Possible,
 }
 
@@ -173,7 +176,7 @@ impl Life {
         Ok(Life { disk, journal, tree, applied: 0, lsn: 0, possible })
     }
 
-    /// Starts again, and goes on with what is found.
+    /// Restarts, and continues from the recovered state.
     fn restart(&mut self) -> Option<TornTail> {
         self.disk.clear_faults();
         let Found { journal, tree, log, torn } = self.possible.check(&self.disk);
@@ -296,7 +299,7 @@ impl Life {
         Ok(())
     }
 
-    /// Only what is durable is applied.
+    /// Applies slots up to `index`. Only durable slots may be applied.
     fn apply_up_to(&mut self, index: u64) {
         let slots = self.possible.logs.last().unwrap().slots.iter();
         for slot in slots.filter(|slot| slot.index > self.applied && slot.index <= index) {
@@ -314,7 +317,7 @@ impl Life {
         self.apply_up_to(index);
         let dir = dirs().snapshots();
         if SnapshotTask::take(self.disk.clone(), &dir, &self.tree, SNAPSHOT).is_err() {
-            return Ok(()); // the journal goes on: its log is only not shortened
+            return Ok(()); // the journal continues; its log is just not compacted
         }
         self.has_snapshot();
         let base = self.base_of(index);
@@ -324,7 +327,7 @@ impl Life {
         self.perform(Output::Base { lsn, base }, next)
     }
 
-    /// The base that stands for a slot.
+    /// The base that corresponds to a slot.
     fn base_of(&self, index: u64) -> Base {
         let slot = self.log().slots.iter().find(|slot| slot.index == index).expect("a slot");
         let configuration = Bytes::from_static(b"members");

@@ -1,4 +1,4 @@
-//! A new ensemble from one member's data, also on disks that fail on the way.
+//! Starts a new ensemble from one member's data, including on disks that fail partway through.
 
 use super::{LAST, contents, migration, over_paxos, over_raft, tree_and_tail, zab_disk};
 use crate::migration::{EngineKind, MigrateError};
@@ -10,7 +10,7 @@ fn rescue(disk: &SimulatedDisk, engine: EngineKind) -> Result<(), MigrateError> 
     migration(1).start_anew(disk, survivor, 0x4200, WallTime(0)).map(drop)
 }
 
-/// What clients have written: the configuration and the last zxid change.
+/// The data that clients wrote, without the configuration and the last zxid, which change.
 fn written(disk: &SimulatedDisk) -> Vec<String> {
     let mut lines = contents(&tree_and_tail(disk));
     lines.retain(|line| !line.starts_with("0x") && !line.contains("/zookeeper/config"));

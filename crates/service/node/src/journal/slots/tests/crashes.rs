@@ -1,4 +1,5 @@
-//! Lets the power or an operation of the disk fail at every point of a life that does everything.
+//! Injects a power failure or a disk error at every point of a scenario that uses every journal
+//! operation.
 
 use super::{Life, Step, in_logs, new_disk, recover, segments, state};
 use crate::testing::{CONFIG, SNAPSHOT, apply, dirs, entry};
@@ -13,8 +14,8 @@ use tree::Tree;
 
 const MODES: [MetadataMode; 2] = [MetadataMode::Ordered, MetadataMode::Strict];
 
-/// A life with appends, cuts, syncs of both kinds, bases, compactions, and all kinds of received
-/// states.
+/// A scenario with appends, truncations, both kinds of sync, bases, compactions, and all kinds of
+/// received states.
 const LIFE: &[Step] = &[
     Step::Cut(0),
     Step::Slots(4, 300),
@@ -54,7 +55,7 @@ fn begin(mode: MetadataMode) -> Life {
     Life::begin(new_disk(mode)).unwrap_or_else(|error| panic!("{error}"))
 }
 
-/// Does all steps, until one fails.
+/// Runs all steps, until one fails.
 fn live(life: &mut Life) -> Result<(), Error> {
     LIFE.iter().try_for_each(|step| life.step(*step))
 }
@@ -69,8 +70,8 @@ fn of_kind(counters: Counters, operation: Operation) -> u64 {
     }
 }
 
-/// After an error the journal takes nothing and reports nothing durable. The next start finds what
-/// was promised, and goes on.
+/// After an error the journal accepts nothing and reports nothing more as durable. The next start
+/// recovers all durable records and continues.
 fn ends_and_goes_on(mut life: Life, error: &Error, seed: u64) {
     assert!(matches!(error, Error::Io { .. }), "{error}");
     let (durable, writes) = (life.journal.durable(), life.disk.counters().writes);
@@ -107,7 +108,7 @@ fn the_power_may_fail_behind_every_step() {
                 let disk = life.disk.fork();
                 disk.crash(&mut Rng::new(seed));
                 let found = life.possible.check(&disk).log;
-                // Another start finds the same.
+                // A second recovery finds the same log.
                 assert_eq!(life.possible.check(&disk).log, found);
             }
         }
@@ -148,13 +149,14 @@ fn every_operation_may_fail() {
                 let mut life = match Life::begin(disk.clone()) {
                     Ok(life) => life,
                     Err(_) => {
-                        // The first start fails; the next one is still that of a new member.
+                        // The first start failed; the next start must still be that of a new
+                        // member.
                         disk.crash(&mut Rng::new(skipped));
                         Life::begin(disk).unwrap_or_else(|error| panic!("{error}"));
                         continue;
                     }
                 };
-                // If no space can be reserved ahead, nothing fails.
+                // A failed preallocation causes no error.
                 if let Err(error) = live(&mut life) {
                     ends_and_goes_on(life, &error, skipped);
                     failures += 1;
@@ -191,7 +193,7 @@ fn half_installed(step: Step, seed: u64) -> Life {
     let mut trial = begin(MetadataMode::Strict);
     before.iter().for_each(|step| trial.step(*step).unwrap());
     trial.step(step).unwrap();
-    // The last sync is that of the base.
+    // The last sync is the one for the base.
     life.disk.fail_after(Operation::Sync, syncs(&trial.disk) - whole - 1);
     life.step(step).unwrap_err();
     life.disk.crash(&mut Rng::new(seed));
@@ -237,7 +239,7 @@ fn a_state_that_never_came_is_forgotten() {
     life.disk.crash(&mut Rng::new(3));
     life.restart();
     assert_eq!(life.log(), &before);
-    // Nor does a snapshot of the member's own history at a later position bring it back.
+    // A later snapshot of the member's own history does not revive the announced base either.
     let mut tree = Tree::new(CONFIG);
     apply(&mut tree, &entry(5000, "later"));
     SnapshotTask::take(life.disk.clone(), &dirs().snapshots(), &tree, SNAPSHOT).unwrap();

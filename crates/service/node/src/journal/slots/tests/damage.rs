@@ -9,7 +9,7 @@ use storage::journal::{Journal, Record, Refusal, read_journal};
 use storage::simulated::{MetadataMode, SimulatedDisk};
 use storage::{Disk, Error};
 
-/// A member with a base, a cut, and slots in several segments, each synced by itself.
+/// A member with a base, a truncation, and slots in several segments, each synced separately.
 fn lived() -> Life {
     let mut life = Life::begin(new_disk(MetadataMode::Ordered)).ok().unwrap();
     let steps = [Step::Cut(0), Step::Slots(3, 300), Step::Snapshot(1), Step::Cut(1)];
@@ -21,7 +21,7 @@ fn lived() -> Life {
     life
 }
 
-/// The record of a slot: its segment, and where it begins there.
+/// The segment name and offset of a slot's record.
 fn place_of(disk: &SimulatedDisk, index: u64) -> (String, u64) {
     let mut found = None;
     read_journal(disk, &dirs().logs(), None, |item| {
@@ -37,7 +37,7 @@ fn place_of(disk: &SimulatedDisk, index: u64) -> (String, u64) {
 #[test]
 fn a_flip_in_what_was_synced_is_refused_with_its_place_or_changes_nothing() {
     let mut life = lived();
-    life.restart(); // marks all
+    life.restart(); // marks all records as synced
     let (mut refused, mut harmless) = (0, 0);
     for name in segments(&life.disk) {
         let path = in_logs(&name);
@@ -78,7 +78,8 @@ fn damage_in_the_middle_is_no_torn_tail() {
         };
         assert_eq!((path, *at), (&in_logs(&name), offset), "{refused}");
     }
-    // Nothing follows the last record, so a damaged one looks like a torn write, and is cut.
+    // Nothing follows the last record, so damage to it looks like a torn write, and it is
+    // truncated.
     let (name, offset) = place_of(&life.disk, last);
     let disk = life.disk.fork();
     assert!(disk.flip_bit(&in_logs(&name), (offset + 20) * 8));
@@ -100,7 +101,7 @@ fn a_base_without_its_snapshot_is_refused() {
         } else {
             assert!(disk.flip_bit(&snapshot, 60 * 8));
         }
-        // The snapshot with which every member begins is still there.
+        // The initial snapshot, which every member has, still exists.
         let refused = recover(&disk).err().expect("the log does not begin there");
         assert!(
             matches!(refused, RecoverError::SnapshotLost { at, found: Zxid::ZERO, .. } if at == base.at),
