@@ -1,22 +1,22 @@
-//! Why a request did not succeed, by what the caller can know and do.
+//! Request errors, classified by what the caller can know about the outcome and do about it.
 
 use wire::ErrorCode;
 
 /// The outcome of a request that did not succeed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    /// The server refused it: nothing was done.
+    /// The server rejected the request, which had no effect.
     #[error("refused by the server: {0:?}")]
     Refused(ErrorCode),
-    /// The server refused it with a number that has no name here.
+    /// The server rejected the request with an error code that this client does not know.
     #[error("refused by the server with the unknown code {0}")]
     RefusedWith(i32),
-    /// One operation of a multi was refused, so none was done.
+    /// One operation of a multi was rejected, so none was applied.
     #[error("operation {index} of the multi was refused: {code}")]
     MultiRefused {
         /// The position of the operation in the multi, from 0.
         index: usize,
-        /// The number of its error.
+        /// The error code of that operation.
         code: i32,
     },
     /// The connection was lost while a write was on its way: it may have been done, or not.
@@ -25,16 +25,17 @@ pub enum Error {
     /// The connection was lost too often to answer a read.
     #[error("connection lost before the response arrived")]
     ConnectionLost,
-    /// The request's time is over.
+    /// The request timed out.
     #[error("timed out")]
     TimedOut {
-        /// Whether it is a write that was sent: it may have been done, or not.
+        /// Whether the request is a write that was already sent, and so may or may not have been
+        /// applied.
         outcome_unknown: bool,
     },
-    /// The session is over, and its ephemeral nodes with it.
+    /// The session has expired, and its ephemeral znodes are deleted.
     #[error("the session expired")]
     SessionExpired,
-    /// Credentials were refused; the session is of no more use.
+    /// The server rejected the credentials. The session can no longer be used.
     #[error("authentication failed")]
     AuthFailed,
     /// The login of [`Input::Login`](crate::Input::Login) has failed; the session is of no more use.
@@ -42,7 +43,7 @@ pub enum Error {
     LoginRefused {
         /// The name of the user.
         user: String,
-        /// The reason, and what to do if that is known.
+        /// The reason, and the remedy if one is known.
         why: String,
     },
     /// The server has no linearizable reads; the session is of no more use.
@@ -57,7 +58,7 @@ pub enum Error {
     /// Another argument is not valid; nothing was sent.
     #[error("invalid argument: {0}")]
     InvalidArgument(&'static str),
-    /// The request is larger than a server takes; nothing was sent.
+    /// The request exceeds the size limit; nothing was sent.
     #[error("a request of {size} bytes is too large: the limit is {limit}")]
     TooLarge {
         /// The frame's size in bytes.
@@ -82,7 +83,7 @@ pub enum Error {
 }
 
 impl Error {
-    /// The error of a reply header's number, which is not 0.
+    /// Converts the nonzero error code of a reply header.
     #[must_use]
     pub fn of_code(code: i32) -> Error {
         match ErrorCode::from_number(code) {
@@ -95,7 +96,7 @@ impl Error {
         }
     }
 
-    /// Whether the session is over, and with it all that it held.
+    /// Whether the error means that the session has ended and lost everything it held.
     #[must_use]
     pub fn ends_session(&self) -> bool {
         matches!(self, Error::SessionExpired | Error::AuthFailed | Error::Closed)

@@ -1,13 +1,13 @@
-//! Why the registry does not do something.
+//! The errors of the registry client.
 
-/// Why the registry does not answer, or does not take something.
+/// Why the registry cannot be reached, or rejects a request.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
     /// A text is no address of an agent.
     #[error("{address:?} is not a valid agent address: {why}")]
     Address {
-        /// The text.
+        /// The string.
         address: String,
         /// What is wrong with it.
         why: &'static str,
@@ -15,20 +15,20 @@ pub enum Error {
     /// A token has characters that none has.
     #[error("the token contains invalid characters")]
     Token,
-    /// A folder for what is known cannot be used.
+    /// The directory for saved instances cannot be used.
     #[error("{folder}: {why}")]
     Folder {
         /// Its path.
         folder: String,
-        /// What the system says.
+        /// The operating system's error message.
         why: String,
     },
-    /// An agent does not answer, or not as one does.
+    /// An agent does not respond, or its response is not valid.
     #[error("{agent}: {why}")]
     Silent {
         /// The agent's address.
         agent: String,
-        /// What has happened.
+        /// What went wrong.
         why: String,
     },
     /// An agent has answered that it does not do this.
@@ -36,9 +36,9 @@ pub enum Error {
     Refused {
         /// The agent's address.
         agent: String,
-        /// Of HTTP.
+        /// The HTTP status code.
         status: u16,
-        /// What the agent says, cut to its beginning.
+        /// The start of the agent's error message.
         text: String,
     },
 }

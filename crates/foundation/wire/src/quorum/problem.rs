@@ -1,29 +1,30 @@
-//! What is wrong with the text of a configuration, and the rules by which it is.
+//! Errors in the text of a configuration, and the settings that affect validation.
 //!
-//! Source: `QuorumPeerConfig` and `PrepRequestProcessor` of ZooKeeper: which of its exceptions
-//! a problem raises decides what the client of a reconfiguration is told.
+//! Source: `QuorumPeerConfig` and `PrepRequestProcessor` of ZooKeeper. The exception that a problem
+//! raises there determines the error code that a reconfig client receives.
 
 use crate::ErrorCode;
 
-/// What a member's settings say about the texts that it takes.
+/// The member settings that determine which configurations are valid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rules {
     /// Whether a server may have several addresses (`multiAddress.enabled`).
     pub multi_address: bool,
-    /// Whether a single participant is no ensemble (`standaloneEnabled`).
+    /// Whether a single participant runs standalone instead of as an ensemble
+    /// (`standaloneEnabled`).
     pub standalone: bool,
 }
 
 impl Rules {
-    /// The rules unless settings say something else.
+    /// The default rules.
     pub const DEFAULT: Rules = Rules { multi_address: false, standalone: true };
 }
 
-/// A fault in the text of a configuration, with the key that it is at.
+/// An error in the text of a configuration, with the key at which it occurs.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{key}: {problem}")]
 pub struct MembershipError {
-    /// The key that is wrong, such as `server.1`, or what else of a request is.
+    /// The invalid key, such as `server.1`, or the invalid part of a request.
     pub key: String,
     /// The problem with that key.
     pub problem: Problem,
@@ -38,7 +39,7 @@ pub enum Problem {
     /// An id, a weight or a version is not a number.
     #[error("{0:?} is not a number")]
     NotANumber(String),
-    /// The description of a server has another form.
+    /// The server specification is malformed.
     #[error("{0:?} is not host:port:port[:role][;[host:]port[;[host:]port]]")]
     BadSpec(String),
     /// A port is not a number.
@@ -50,7 +51,7 @@ pub enum Problem {
     /// The role is not known.
     #[error("{0:?} is neither participant nor observer")]
     BadRole(String),
-    /// The two ports for members are the same.
+    /// The quorum port and the election port are the same.
     #[error("{0} cannot be both the quorum and the election port")]
     SamePorts(u16),
     /// Several addresses are not enabled.
@@ -77,16 +78,16 @@ pub enum Problem {
     /// There are observers, and the only participant runs alone.
     #[error("an ensemble with observers needs more than one participant")]
     NoEnsemble,
-    /// A joining server is not `server.N=` and a description.
+    /// A joining server is not of the form `server.N=description`.
     #[error("{0:?} is not server.N=description")]
     BadJoiner(String),
-    /// A joining server says nowhere to serve clients.
+    /// A joining server has no client address.
     #[error("a joining server needs a client port")]
     NoClientAddress,
     /// A joining server listens where another member does.
     #[error("{address} is already an address of server {of}")]
     AddressTaken {
-        /// The address that both have.
+        /// The conflicting address.
         address: String,
         /// The other member.
         of: i64,
@@ -99,7 +100,7 @@ pub enum Problem {
     TooFewVoters {
         /// How many participants there would be.
         voters: usize,
-        /// How many there must be at least.
+        /// The minimum number of participants.
         needed: usize,
     },
 }
