@@ -55,7 +55,7 @@ pub enum ConnectStringError {
     /// A port is not a number from 1 to 65535.
     #[error("{0:?} has no valid port")]
     BadPort(String),
-    /// The part behind the first slash is no valid path.
+    /// The chroot, which starts at the first slash, is not a valid path.
     #[error("{0:?} is not a valid chroot")]
     BadChroot(String),
 }

@@ -19,10 +19,11 @@ pub enum Error {
         /// The error code of that operation.
         code: i32,
     },
-    /// The connection was lost while a write was on its way: it may have been done, or not.
+    /// The connection was lost while a write was in flight. The write may or may not have been
+    /// applied.
     #[error("connection lost: the write may or may not have been applied")]
     Unknown,
-    /// The connection was lost too often to answer a read.
+    /// A read failed because the connection was lost on every attempt.
     #[error("connection lost before the response arrived")]
     ConnectionLost,
     /// The request timed out.
@@ -38,7 +39,8 @@ pub enum Error {
     /// The server rejected the credentials. The session can no longer be used.
     #[error("authentication failed")]
     AuthFailed,
-    /// The login of [`Input::Login`](crate::Input::Login) has failed; the session is of no more use.
+    /// The SASL authentication requested by [`Input::Login`](crate::Input::Login) failed. The
+    /// session can no longer be used.
     #[error("authentication of {user:?} failed: {why}")]
     LoginRefused {
         /// The name of the user.
@@ -46,7 +48,7 @@ pub enum Error {
         /// The reason, and the remedy if one is known.
         why: String,
     },
-    /// The server has no linearizable reads; the session is of no more use.
+    /// The server does not support linearizable reads. The session can no longer be used.
     #[error("the server does not support linearizable reads: only Quorate servers do")]
     LinearizableReadsRefused,
     /// The client was closed.
@@ -66,7 +68,7 @@ pub enum Error {
         /// The limit in bytes.
         limit: usize,
     },
-    /// The answer to a read is larger than this client accepts.
+    /// The response to a read is larger than this client accepts.
     #[error("a response of {size} bytes is too large: the client's limit is {limit}")]
     ReplyTooLarge {
         /// The frame's size in bytes.
@@ -77,7 +79,7 @@ pub enum Error {
     /// Too many requests or watchers are outstanding; nothing was sent.
     #[error("too many requests or watchers are outstanding")]
     Overloaded,
-    /// The server's answer cannot be read. A write was done.
+    /// The server's response cannot be decoded. If the request was a write, it was applied.
     #[error("the server's response is malformed")]
     BadReply,
 }

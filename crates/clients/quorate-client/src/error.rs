@@ -13,7 +13,7 @@ pub enum Error {
     /// The node exists already.
     #[error("the node already exists")]
     NodeExists,
-    /// The node has another version: somebody has changed it since it was read.
+    /// The znode's version does not match: it has changed since it was read.
     #[error("the version does not match")]
     BadVersion,
     /// The znode has children.
@@ -37,11 +37,11 @@ pub enum Error {
         /// Why it was rejected.
         error: Box<Error>,
     },
-    /// The connection was lost while a write was on its way: it may have been done, or not. Read
-    /// before writing again.
+    /// The connection was lost while a write was in flight. The write may or may not have been
+    /// applied, so read the znode before retrying.
     #[error("connection lost: the write may or may not have been applied")]
     OutcomeUnknown,
-    /// The connection was lost too often to answer a read.
+    /// A read failed because the connection was lost on every attempt.
     #[error("connection lost before the response arrived")]
     ConnectionLost,
     /// The request timed out.
@@ -63,8 +63,8 @@ pub enum Error {
     /// The server rejected the credentials. The session can no longer be used.
     #[error("authentication failed")]
     AuthFailed,
-    /// The login of [`Builder::login`](crate::Builder::login) has failed; the session is of no more
-    /// use.
+    /// The SASL authentication configured with [`Builder::login`](crate::Builder::login) failed.
+    /// The session can no longer be used.
     #[error("authentication of {user:?} failed: {why}")]
     LoginRefused {
         /// The name of the user.
@@ -79,8 +79,8 @@ pub enum Error {
     /// A client properties file cannot be used.
     #[error("{0}")]
     Properties(String),
-    /// The server has no linearizable reads, as no server but Quorate's has; the session is of no
-    /// more use. See [`crate::Builder::linearizable_reads`].
+    /// The server does not support linearizable reads; only Quorate servers do. The session can no
+    /// longer be used. See [`crate::Builder::linearizable_reads`].
     #[error("the server does not support linearizable reads: only Quorate servers do")]
     LinearizableReadsRefused,
     /// The client was closed.
@@ -100,7 +100,8 @@ pub enum Error {
         /// The limit in bytes.
         limit: usize,
     },
-    /// The answer to a read is larger than [`Builder::frame_size_max`](crate::Builder::frame_size_max).
+    /// The response to a read is larger than
+    /// [`Builder::frame_size_max`](crate::Builder::frame_size_max).
     #[error("a response of {size} bytes is too large: the client's jute.maxbuffer is {limit}")]
     ReplyTooLarge {
         /// The response's size in bytes.
@@ -108,16 +109,17 @@ pub enum Error {
         /// The limit in bytes.
         limit: usize,
     },
-    /// The server's answer cannot be read. A write was done.
+    /// The server's response cannot be decoded. If the request was a write, it was applied.
     #[error("the server's response is malformed")]
     BadReply,
-    /// No server was heard for so long that the session may be over, and others may hold the lock.
+    /// No server has responded for so long that the session may have expired, and another client
+    /// may hold the lock.
     #[error("no server responded in time: another client may hold the lock by now")]
     LockDoubtful,
-    /// Somebody has deleted the node that stands for this one in the lock's line.
+    /// This client's znode in the lock queue was deleted, for example by an operator.
     #[error("another client deleted this client's lock node")]
     LockDeleted,
-    /// The numbers for new nodes have run out in the lock's folder.
+    /// The sequence counter of the lock's parent znode has overflowed.
     #[error(
         "the lock's parent node has run out of sequence numbers: delete it while the lock is unused"
     )]

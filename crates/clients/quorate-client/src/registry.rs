@@ -146,9 +146,9 @@ impl Registry {
         Service::new(following)
     }
 
-    /// Registers an instance, and reports that this program runs, until the result is dropped. It is
-    /// registered again when the agent has forgotten it, and at the next agent when this one is
-    /// silent for longer than the TTL. To be called within a tokio runtime.
+    /// Registers an instance and sends TTL heartbeats for it, until the result is dropped. The
+    /// instance is registered again if the agent has forgotten it, and with the next agent if the
+    /// current one does not respond for longer than the TTL. Must be called within a tokio runtime.
     #[must_use = "the instance stays registered only until this value is dropped"]
     pub fn register(&self, offer: Offer) -> Registration {
         Registration::start(Arc::clone(&self.settings), offer, seed())

@@ -74,7 +74,7 @@ impl LinkId {
 pub struct Channel(pub u8);
 
 impl Channel {
-    /// Why a host that has no datagrams refuses such a port.
+    /// The reason with which a host without datagram support rejects a datagram port.
     pub const NO_DATAGRAMS: &str = "this server has no datagram port";
 
     /// The `n`th datagram port. `n` must be less than 128.

@@ -339,7 +339,7 @@ impl Learning {
         out: &mut Vec<Output>,
     ) -> Result<(), Lost> {
         let packet = Packet::decode(frame).map_err(|error| format!("malformed packet: {error}"))?;
-        let Some(kind) = packet.kind() else { return Ok(()) }; // of a later release
+        let Some(kind) = packet.kind() else { return Ok(()) }; // from a later release
         match self.stage {
             Stage::Registered => self.leader_info(core, kind, &packet, out),
             Stage::Promised => self.sync_choice(core, kind, &packet, out),

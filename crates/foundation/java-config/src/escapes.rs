@@ -6,7 +6,7 @@ pub enum BadEscape {
     /// `\u` is not followed by 4 hex digits. Java rejects the whole file.
     #[error("malformed \\uXXXX escape")]
     Malformed,
-    /// The code is half of a character. Java takes it for text that no encoding can write.
+    /// The code is an unpaired surrogate. Java accepts it, although no encoding can represent it.
     #[error("\\u{0:04x} is an unpaired surrogate")]
     HalfOfPair(u16),
 }

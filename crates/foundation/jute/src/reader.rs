@@ -11,7 +11,7 @@ pub enum Error {
         /// How many more bytes the current field needs.
         missing: usize,
     },
-    /// A length or count that no sender may use.
+    /// An invalid length or count.
     #[error("invalid length {0}")]
     BadLength(i32),
     /// A value outside of its type's range.

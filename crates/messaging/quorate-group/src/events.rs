@@ -41,15 +41,15 @@ pub enum Event {
 /// Why the event stream has ended.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum End {
-    /// The program has left the group, and the others have all that it had sent.
+    /// The application left the group, and the other members have all its messages.
     #[error("this member has left the group")]
     Left,
     /// The application left the group while no ring was operational, so other members may lack its
     /// last messages.
     #[error("this member has left the group, and other members may lack its last messages")]
     LeftInHaste,
-    /// The program has not read its events for too long, so it was taken out of the group: it would
-    /// have held the others up.
+    /// The application did not read its events for too long, and was removed from the group so that
+    /// it would not stall the other members.
     #[error("events were not read in time, so the group continues without this member")]
     TooSlow,
     /// This member failed and cannot continue.

@@ -40,7 +40,7 @@ pub enum JoinError {
     /// The data directory cannot be used.
     #[error("{path}: {error}", path = .0.display(), error = .1)]
     Folder(PathBuf, io::Error),
-    /// The file has something else than this library writes.
+    /// The `numbers` file in the data directory is corrupt.
     #[error(
         "{path}: the file is corrupt; remove it once the group has formed a ring without this \
          member",
@@ -54,7 +54,7 @@ pub enum SendError {
     /// It can never be sent.
     #[error("a message must not exceed {} MiB", MESSAGE_MAX >> 20)]
     TooLong,
-    /// Too many others wait.
+    /// The send queue is full.
     #[error("too many messages are waiting to be sent")]
     Full,
     /// The program is no member any more.

@@ -250,7 +250,7 @@ impl Face {
             (method, _) => return plain(405, &format!("method {method} not allowed")),
         };
         if self.0.centres.is_behind_others() {
-            // With other keys here than there, the data centres would lose each other.
+            // Changing the keys only locally would cut this datacenter off from the others.
             return plain(500, "no agent with WAN access responds");
         }
         let is_asked = order == Order::List;

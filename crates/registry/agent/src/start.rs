@@ -16,16 +16,16 @@ pub enum StartError {
     /// A file with certificates or tokens cannot be used.
     #[error(transparent)]
     Protection(#[from] web::ProtectionError),
-    /// The port for other agents is not free, or the address is not this host's.
+    /// The gossip port is in use, or the address does not belong to this host.
     #[error("cannot bind the gossip port {0}: {1}")]
     Bind(SocketAddr, io::Error),
-    /// It hears all addresses, and none of them is the one to give to others.
+    /// The agent binds all interfaces and cannot determine which address to advertise.
     #[error(
         "cannot determine an address of this host that other agents can reach: specify one to \
          advertise"
     )]
     Advertise,
-    /// The port for names is not free, or the address is not this host's.
+    /// The DNS port is in use, or the address does not belong to this host.
     #[error("cannot bind the DNS port {0}: {1}")]
     Names(SocketAddr, io::Error),
     /// The domain or the datacenter is not valid in a DNS name.
@@ -40,7 +40,7 @@ pub enum StartError {
     /// A file of service or check definitions is unreadable or invalid.
     #[error("{0}: {1}")]
     Definition(String, String),
-    /// A bridge leads to an ensemble, and none is named.
+    /// A bridge is configured without an ensemble.
     #[error("the bridge to {0} needs an ensemble: specify one")]
     Bridge(crate::bridge::Target),
     /// The data folder cannot be used.

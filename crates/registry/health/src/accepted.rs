@@ -100,7 +100,7 @@ pub enum Refused {
     /// A script without a program.
     #[error("a script check needs a program to run")]
     NoProgram,
-    /// A time that must be there is zero.
+    /// A required duration is zero.
     #[error("the {0} of this check must be greater than zero")]
     Timeless(&'static str),
 }

@@ -40,13 +40,13 @@ pub enum Refused {
         /// Its size in bytes.
         bytes: usize,
     },
-    /// This agent has as many instances of the service as it may have.
+    /// This agent has reached its limit of instances for the service.
     #[error("this agent has reached its limit of {INSTANCES_MAX} instances of service {service:?}")]
     Instances {
         /// The service.
         service: String,
     },
-    /// This agent has as many records as it may have.
+    /// This agent has reached its limit of records.
     #[error("this agent has reached its limit of {RECORDS_MAX} records")]
     Records,
     /// Key and value are of different kinds.

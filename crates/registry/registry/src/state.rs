@@ -29,7 +29,7 @@ pub enum Damaged {
     /// A later version of this program wrote the file.
     #[error("the saved state has version {0}; this program reads up to {VERSION}")]
     Newer(u8),
-    /// Its end is missing, or there is something behind it.
+    /// The file is truncated or has trailing bytes.
     #[error("the saved state should have {expected} bytes, but has {found}")]
     Length {
         /// The length according to the header.

@@ -96,7 +96,7 @@ pub enum Reply {
 /// by the host protocol.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ClientError {
-    /// The server's token is not one of DIGEST-MD5, or one that this client cannot answer.
+    /// The server's token is not valid DIGEST-MD5, or this client does not support it.
     #[error("the server's DIGEST-MD5 token is invalid: {0}")]
     Misbehaved(&'static str),
     /// The server has not proved that it knows the password.

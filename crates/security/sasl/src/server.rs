@@ -82,7 +82,7 @@ pub enum Refused {
     /// The client does not know the user's password.
     #[error("wrong password for user {0:?}")]
     WrongPassword(String),
-    /// The client is logging in to something else.
+    /// The client requested a different service.
     #[error("the client authenticates to another service, {0:?}")]
     OtherService(String),
     /// An error of another mechanism.
@@ -191,7 +191,7 @@ fn is_same(a: &[u8], b: &[u8]) -> bool {
 }
 
 const MALFORMED: Refused = Refused::Malformed("not a DIGEST-MD5 token");
-/// Bytes of a nonce: enough that none comes again by chance.
+/// The size of a nonce in bytes: large enough that none repeats by chance.
 const NONCE_SIZE: usize = 16;
 
 #[cfg(test)]

@@ -92,7 +92,7 @@ pub enum MigrateError {
         /// The name of the expected engine, or of several.
         engine: String,
     },
-    /// The data belongs to the wanted engine already.
+    /// The data already belongs to the target engine.
     #[error("{}: the data is already for engine={engine}: nothing to migrate", dir.display())]
     AlreadyThere {
         /// The directory of its snapshots.
@@ -181,10 +181,10 @@ pub enum MigrateError {
         /// The zxid of the entry.
         at: Zxid,
     },
-    /// Raft's term is too high for one of ZooKeeper's epochs.
+    /// Raft's term is too high for a ZooKeeper epoch.
     #[error("term {0} is too high for a ZooKeeper epoch")]
     Term(u64),
-    /// The members have groups or weights, which only ZooKeeper's own protocol knows.
+    /// The membership has groups or weights, which only ZAB supports.
     #[error("this engine does not support groups or weights: remove them first")]
     Groups,
     /// The old data cannot be recovered.

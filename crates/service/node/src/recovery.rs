@@ -55,7 +55,7 @@ pub struct Durable {
     pub recent: Vec<(Zxid, Item)>,
 }
 
-/// What to tell operators about a member whose outcome is unknown.
+/// The message for operators about a member whose recovery outcome is unknown.
 pub const UNKNOWN_STATE: &str = "the database is missing or was lost: this member will synchronize \
                                  with a leader automatically, and does not vote until then. If the \
                                  whole ensemble is new, create an empty file `initialize` in \
@@ -70,7 +70,7 @@ pub enum RecoverError {
     /// The first snapshot of a new server, or an epoch, could not be written.
     #[error(transparent)]
     Storage(#[from] storage::Error),
-    /// The journal is undamaged, but its contents are nothing that this release writes.
+    /// The journal is undamaged, but this release cannot have written its contents.
     #[error(
         "{}: {what} cannot be read: it was written by another release; migrate the data with that \
          release, or let this member rejoin",

@@ -45,7 +45,7 @@ pub enum EngineError {
     /// The write quorum is not valid for these members.
     #[error("quorate.paxos.writeQuorum: {0}")]
     WriteQuorum(#[from] ::paxos::QuorumError),
-    /// This server is to join an ensemble, but no other server is listed.
+    /// This server is configured to join an ensemble, but no other server is listed.
     #[error(
         "quorate.join=true, but the server lines are not a valid ensemble without this server: {0}"
     )]

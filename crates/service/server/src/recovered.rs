@@ -152,7 +152,7 @@ fn found_slots<D: Disk>(engine: EngineKind, found: RecoveredSlots<D>, took: Took
     Found { tree, slots: Some(journal), restored, start, took }
 }
 
-/// Logged for a voter that came back without its journal, and so without its votes.
+/// Logged when a voter restarts without its journal, and therefore without its votes.
 const LOST_VOTER: &str = "this member lost its promises with its disk: it follows but does not \
                           vote. To restore its vote, remove it from the ensemble with reconfig, \
                           and add it again under a new id";

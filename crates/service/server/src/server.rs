@@ -452,7 +452,7 @@ where
 
 const UNSYNCED_NAMES: &str = "this file system cannot sync directories: a power failure may lose \
                               new files, including acknowledged writes";
-/// How long a stop waits for clients to take their answers.
+/// How long a shutdown waits for clients to read their replies.
 const DRAIN_MAX: Duration = Duration::from_secs(2);
 /// How long a shutdown waits for another member to become leader.
 const HAND_OVER_MAX: Duration = Duration::from_millis(500);

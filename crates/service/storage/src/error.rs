@@ -17,7 +17,7 @@ pub enum Error {
         /// The error of the operating system.
         source: io::Error,
     },
-    /// No further file can be opened, and nothing was done: it may be tried again.
+    /// The open file limit was reached. Nothing was changed, so the operation can be retried.
     #[error("{}: {source}: close connections, or raise the open file limit", path.display())]
     NoFiles {
         /// The file or directory.
@@ -25,7 +25,7 @@ pub enum Error {
         /// The operating system's error, for either the per-process or the system-wide limit.
         source: io::Error,
     },
-    /// An earlier write or sync of this log failed, so that nothing after it may be claimed.
+    /// An earlier write or sync of this log failed, so no later record can be reported as durable.
     #[error("an earlier log write failed; restart the server to recover from disk")]
     Poisoned,
     /// A file has corruption that a writer's crash cannot explain.
@@ -123,7 +123,7 @@ pub enum Error {
         /// The requested zxid.
         zxid: Zxid,
     },
-    /// A snapshot that was taken while transactions were applied that are not wanted.
+    /// The snapshot includes the effects of transactions after the requested zxid.
     #[error("{}: contains changes made after {at}", path.display())]
     TooLate {
         /// The file.
@@ -131,7 +131,7 @@ pub enum Error {
         /// The zxid up to which the state was requested.
         at: Zxid,
     },
-    /// A snapshot was being written of a tree that another one has replaced.
+    /// The tree was replaced while a snapshot of it was being written.
     #[error("{}: abandoned because its tree was replaced", path.display())]
     Superseded {
         /// The file that was not finished.
@@ -188,7 +188,7 @@ pub enum Damage {
     /// value.
     #[error("malformed record")]
     Malformed,
-    /// A record that is good by itself, but does not follow the one before it.
+    /// A record is valid in itself, but is not the successor of the previous record.
     #[error("a misplaced record")]
     Chain,
     /// A compressed stream that cannot be decompressed.

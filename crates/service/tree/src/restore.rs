@@ -17,7 +17,7 @@ use wire::{Acl, Id, NodeRecord, OPEN_ACL_ID};
 /// Why a snapshot cannot be restored. The snapshot is corrupt; an older one may be intact.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RestoreError {
-    /// A node came before its parent, or without it.
+    /// A node appears before its parent, or without it.
     #[error("the parent of node \"{0}\" does not precede it in the snapshot")]
     MissingParent(String),
     /// A node appears twice.

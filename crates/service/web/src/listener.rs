@@ -155,7 +155,7 @@ async fn accept(
                 });
             }
             Err(error) => {
-                // Usually the process has no more file descriptors.
+                // Usually the process is out of file descriptors.
                 tracing::warn!(port = port.name, %error, "cannot accept a connection");
                 tokio::time::sleep(ACCEPT_PAUSE).await;
             }

@@ -148,7 +148,7 @@ fn serve(arguments: &Arguments, loaded: Loaded) -> ExitCode {
     let options = Options { workers: arguments.workers, version };
     let started = match signals.wait_beside(recover(config, options)) {
         Ok(signal) => {
-            // The next start continues what this one has changed on the disk.
+            // The next startup resumes from any changes that this one has made on disk.
             tracing::info!(signal, "received a stop signal during startup");
             logging::flush();
             std::process::exit(0);

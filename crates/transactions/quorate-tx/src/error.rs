@@ -24,8 +24,8 @@ pub enum Error {
     /// The transaction was rolled back, and had no effect.
     #[error("rolled back: {0}")]
     Aborted(Abort),
-    /// Its process has it under way, and may not have prepared everything: it can be rolled back by
-    /// hand, but not committed.
+    /// The transaction is in progress in a live process, which may not have prepared all branches.
+    /// It can be rolled back manually, but not committed.
     #[error("transaction {id} is in progress in a live process: it can only be aborted")]
     UnderWay {
         /// The transaction id.
@@ -59,7 +59,7 @@ pub enum Abort {
         /// The failure that the database reported.
         failure: Failure,
     },
-    /// The session at the ensemble was lost. The same transaction may work again.
+    /// The session with the ensemble was lost. A retry of the transaction may succeed.
     #[error("the session with the ensemble was lost")]
     Fenced,
     /// Somebody has ended it from outside.
@@ -70,7 +70,7 @@ pub enum Abort {
 /// Why a database cannot be set up.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SetupError {
-    /// The name has something else than letters, digits and `-_.`, or is empty or too long.
+    /// The name is empty, is too long, or has characters other than letters, digits and `-_.`
     #[error("{0:?} is not a valid database name: use up to 64 letters, digits and -_.")]
     Name(String),
     /// The connection parameters are invalid.

@@ -152,13 +152,13 @@ pub enum News {
 /// Why a resource is not held.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Loss {
-    /// No server was heard for so long that the session may be over.
+    /// No server has responded for so long that the session may have expired.
     #[error("no server responded in time: the session may have expired")]
     Doubtful,
-    /// Somebody has deleted the node that stands for it.
+    /// The znode that represents ownership was deleted, for example by an operator.
     #[error("another client deleted the recipe's node")]
     Deleted,
-    /// The numbers of new nodes have run out in its folder.
+    /// The parent znode's sequence counter has overflowed.
     #[error("the parent node has run out of sequence numbers: delete it while no client uses it")]
     Exhausted,
     /// A znode has data that the recipe cannot use.

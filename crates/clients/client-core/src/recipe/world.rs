@@ -401,7 +401,7 @@ impl<J: Judge> World<J> {
         }
         let waiting = self.clients.iter().filter(|client| client.recipe.is_some()).count();
         assert_eq!(waiting, 0, "a client waits forever: {:?}", self.now().keys());
-        // Marks serve a session as long as it lives.
+        // Marks are kept for the lifetime of their session.
         let is_left = |path: &str, node: &Node| node.owner.is_some() && !path.contains("/mark-");
         let left = self.now().iter().filter(|(path, node)| is_left(path, node));
         assert_eq!(left.count(), 0, "nodes stay behind: {:?}", self.now());

@@ -4,7 +4,7 @@
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// A text is no address of an agent.
+    /// A string is not a valid agent address.
     #[error("{address:?} is not a valid agent address: {why}")]
     Address {
         /// The string.
@@ -31,7 +31,7 @@ pub enum Error {
         /// What went wrong.
         why: String,
     },
-    /// An agent has answered that it does not do this.
+    /// An agent has rejected the request.
     #[error("{agent} refused the request with status {status}: {text}")]
     Refused {
         /// The agent's address.

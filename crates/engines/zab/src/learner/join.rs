@@ -195,7 +195,7 @@ impl Learning {
             return Ok(());
         }
         if self.stage == Stage::Storing {
-            // The tree in memory is the leader's already, and that on the disk is not.
+            // The tree in memory is already the leader's, but the tree on disk is not.
             out.push(Output::Fatal { reason: format!("the leader's snapshot: {reason}") });
         }
         Err(format!("the leader's snapshot could not be installed: {reason}"))

@@ -36,7 +36,7 @@ impl OpeningForm {
 /// Why the first message on an election connection is refused.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum OpeningError {
-    /// It opens with neither an id nor a known version.
+    /// The message starts with neither an id nor a known version.
     #[error("unknown election protocol version {0}")]
     UnknownVersion(i64),
     /// The addresses are empty, or longer than [`ADDRESSES_SIZE_MAX`].

@@ -66,16 +66,16 @@ pub enum Problem {
     /// There are groups, and a participant is in none.
     #[error("the server is a participant but is not in any group")]
     InNoGroup,
-    /// A group has a member that has no weight: it is neither a participant nor given one.
+    /// A group member has no weight: it is not a participant and has no explicit weight.
     #[error("server {0} is not a participant and has no weight")]
     NoWeight(i64),
-    /// A weight is negative, or a group's are too large together.
+    /// A weight is negative, or the sum of a group's weights overflows.
     #[error("each weight and the sum of all weights must be between 0 and 2^63 - 1")]
     BadWeight,
     /// There are no participants.
     #[error("there are no participants")]
     NoParticipants,
-    /// There are observers, and the only participant runs alone.
+    /// There are observers, but the only participant would run standalone.
     #[error("an ensemble with observers needs more than one participant")]
     NoEnsemble,
     /// A joining server is not of the form `server.N=description`.
@@ -84,7 +84,7 @@ pub enum Problem {
     /// A joining server has no client address.
     #[error("a joining server needs a client port")]
     NoClientAddress,
-    /// A joining server listens where another member does.
+    /// A joining server uses an address of another member.
     #[error("{address} is already an address of server {of}")]
     AddressTaken {
         /// The conflicting address.
@@ -92,7 +92,7 @@ pub enum Problem {
         /// The other member.
         of: i64,
     },
-    /// Members with groups are only replaced as a whole.
+    /// A configuration with groups can only be replaced as a whole.
     #[error("a membership with groups can only be replaced as a whole")]
     HasGroups,
     /// Too few participants would be left.

@@ -139,5 +139,5 @@ const BRIDGE: &str = "bridge";
 const THERE: &str = "the znode exists";
 const OFF: &str = "the instance is disabled";
 const GONE: &str = "the znode was deleted";
-/// For as long the registry may doubt that it is gone.
+/// How long the registry may distrust the loss of an instance, in milliseconds.
 const GONE_MAX_MS: u64 = 600_000;

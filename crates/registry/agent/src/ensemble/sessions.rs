@@ -71,7 +71,7 @@ impl Ensemble {
                 Err(Error::BadVersion) => {}
                 Ok(()) | Err(Error::NoNode) => {
                     tracing::debug!(id, "a session has expired");
-                    // If that fails, the janitor does it.
+                    // If this fails, the janitor releases the locks.
                     let _ = self.free(&client, &id).await;
                     return;
                 }

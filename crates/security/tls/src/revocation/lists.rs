@@ -188,5 +188,5 @@ impl<'a> Scope<'a> {
     }
 }
 
-/// The cause that says the least, since a file has the lists of several authorities.
+/// The least informative error, because a file holds the CRLs of several CAs.
 const OTHER_ISSUER: &str = "it was issued by another CA";

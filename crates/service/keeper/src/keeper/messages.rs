@@ -174,7 +174,7 @@ impl Primary {
             return Err(BadLetter("a request without a session"));
         }
         let op = OpCode::from_number(op).ok_or(BadLetter("an unknown operation"))?;
-        // Recipes take the answer to a sync as proof that the session's timeout has begun anew, and
+        // Recipes treat the reply to a sync as proof that the session timeout has restarted, and
         // the replica may crash before its next heartbeat reports the client.
         if op == OpCode::Sync {
             service.sessions.hear(session, moment.now);

@@ -452,7 +452,7 @@ fn bad_data_is_refused_and_nothing_is_changed() {
     let lost = raft.fork();
     lost.remove(Path::new("/data/raft/version-2/journal.0000000000000001")).unwrap();
     is_refused(&lost, &migration(1), to_zab_of, "once lost its data");
-    // A start notes it for good.
+    // A start records the loss permanently.
     assert!(recover_raft(&lost, 1).log.is_lost);
     is_refused(&lost, &migration(1), to_zab_of, "once lost its data");
     raft.install(Path::new("/data/quorate.migration"), b"elsewhere 1");

@@ -84,7 +84,7 @@ impl Handshakes {
         if error.kind() == io::ErrorKind::UnexpectedEof {
             return tracing::debug!(
                 %remote, "a client disconnected during its handshake"
-            ); // as probes do
+            ); // e.g. a probe
         }
         if let Some(more) = lock(&self.log).speak() {
             tracing::warn!(more, %remote, "refused a client at the TLS port: {}", cause(error));

@@ -153,6 +153,6 @@ impl Driver {
     }
 }
 
-/// Why an observer that keeps no state ends when it becomes a voter.
+/// The reason why an observer without persistent state stops when it becomes a voter.
 const NEEDS_DISK: &str = "this server has become a voter, but stored nothing on disk as an \
                           observer (syncEnabled=false): restart it";

@@ -199,8 +199,8 @@ async fn opening(line: &mut impl Line, unread: &mut Vec<u8>) -> io::Result<Vec<u
 const NOT_ANSWERED: &str = "the peer closed the connection during authentication: does it have \
      quorum.auth.enableSasl=true?";
 const NO_PROOF: &str = "no Kerberos ticket yet: is the KDC reachable?";
-/// How long a login waits for a ticket: less than `cnxTimeout`, so that the log says what is missing.
-/// A later login finds the ticket if it has come meanwhile.
+/// How long authentication waits for a Kerberos ticket. It is shorter than `cnxTimeout`, so that
+/// the log names the actual cause. A later attempt uses the ticket if it has arrived by then.
 const PROOF_WAIT_MAX: Duration = Duration::from_secs(3);
 /// If authentication is optional, how long a peer may be silent before it is admitted without it.
 /// In an election some peers have nothing more to send, whereas peers that authenticate start

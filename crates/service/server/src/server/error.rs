@@ -62,7 +62,7 @@ pub enum StartError {
     /// The keys or the rules for Kerberos cannot be used.
     #[error("Kerberos: {0}")]
     Kerberos(String),
-    /// The system gives no threads or no randomness.
+    /// The operating system cannot provide threads or randomness.
     #[error("cannot get a system resource that the server needs: {0}")]
     System(io::Error),
 }

@@ -27,10 +27,10 @@ pub enum LockError {
     /// The directory is missing and automatic creation is disabled.
     #[error("{}: missing, and automatic creation is off: create it or correct dataDir", .0.display())]
     Missing(PathBuf),
-    /// It cannot be made.
+    /// The directory cannot be created.
     #[error("{0}: check dataDir and its write permissions")]
     Unmade(#[from] crate::Error),
-    /// It cannot be used.
+    /// The directory or its lock file cannot be accessed.
     #[error("{}: {source}: check dataDir and its write permissions", path.display())]
     Unusable {
         /// The directory or the lock file.

@@ -67,7 +67,7 @@ impl Exchange {
             return Err(format!("the server rejected authentication: {}", self.client.refusal()));
         }
         let token = Reader::new(&frame[16..]).buffer().ok().flatten();
-        // Java's server says nothing more to a client that has the last word.
+        // The Java server sends no token if the client's token completed the exchange.
         let token = token
             .or(self.is_answered.then_some(&[][..]))
             .ok_or("the server does not support SASL")?;

@@ -52,5 +52,5 @@ async fn exchange(mut stream: impl AsyncRead + AsyncWrite + Unpin) -> io::Result
 const WITHOUT_TLS: &str = "this port accepts only TLS: CLIENT_JVMFLAGS must have \
                            -Dzookeeper.client.secure=true and the trust store, \
                            -Dzookeeper.ssl.trustStore.location=FILE";
-/// How long the server may take to accept and to answer.
+/// The timeout for connecting and receiving the response.
 const ANSWER_MAX: Duration = Duration::from_secs(5);
