@@ -1,9 +1,10 @@
-//! One ring as a member sees it: its packets, and what happens when the token is here.
+//! One ring as a member sees it: its packets, and the processing of the token.
 //!
-//! The same rules hold while a ring begins (`recovery`) and when it is installed (`operational`);
-//! only what is sent differs. Source: Amir et al., "The Totem Single-Ring Ordering and Membership
-//! Protocol", 1995, section 4. Deviations: sizes are in bytes, and beside what all have received the
-//! token says what each has stored.
+//! The same rules apply while a ring is starting (`recovery`) and after it is installed
+//! (`operational`); only the content of the packets differs. Source: Amir et al., "The Totem
+//! Single-Ring Ordering and Membership Protocol", 1995, section 4. Deviations: flow control counts
+//! bytes, and the token carries how far each member has stored packets, in addition to how far all
+//! have received them.
 
 use crate::config::Limits;
 use crate::frames::WANTED_MAX;
@@ -19,31 +20,32 @@ use std::time::Duration;
 #[derive(Clone, Debug, Default, Hash)]
 pub(crate) struct Circle {
     pub(crate) id: RingId,
-    /// In the order in which the token visits them.
+    /// The members, in the order in which the token visits them.
     pub(crate) members: Vec<NodeId>,
     pub(crate) store: Store,
-    /// The messages of all packets up to here are delivered, or the packets were those of older rings.
+    /// All packets up to here have been delivered, or only carried packets of older rings.
     pub(crate) delivered: u64,
-    /// The last packet that has ended a message.
+    /// The last packet that completed a message.
     pub(crate) last_message: u64,
     /// The host has stored the messages of all packets up to here.
     pub(crate) stored: u64,
-    /// Up to where each member has stored all, in their order, as far as it is known here.
+    /// For each member, in ring order, the packet up to which it is known to have stored
+    /// everything.
     marks: Vec<u64>,
-    /// The hop that has brought the token here last.
+    /// The hop number with which the token last arrived.
     hop: u64,
-    /// What the token said when it left here last.
+    /// The token's values when it last left this member.
     left: Left,
-    /// What this member had sent then, in bytes.
+    /// The bytes that this member sent during that visit.
     sent: u64,
-    /// What waited here then, in bytes.
+    /// This member's backlog at that visit, in bytes.
     backlog: u64,
-    /// Packets that this member was the last to send again.
+    /// The packets that this member was the last to retransmit.
     resent: BTreeSet<u64>,
     asked: Asked,
 }
 
-/// What a token said when it left.
+/// The values of a token when it left this member.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 struct Left {
     hop: u64,
@@ -52,7 +54,8 @@ struct Left {
     safe: u64,
 }
 
-/// How often a member has asked for what it lacks since it got the last of it.
+/// How often a member has requested retransmissions since its aru (all received up to) last
+/// advanced.
 #[derive(Clone, Copy, Debug, Default, Hash)]
 struct Asked {
     aru: u64,
@@ -60,30 +63,31 @@ struct Asked {
     at: Time,
 }
 
-/// What a member has to send when the token is there.
+/// The data that a member sends while it holds the token.
 pub(crate) trait Source {
-    /// How many bytes wait.
+    /// The number of bytes waiting to be sent.
     fn backlog(&self) -> u64;
 
-    /// Appends the body of the next packet to its header; returns whether there was anything.
+    /// Appends the body of the next packet to its header. Returns whether there was anything to
+    /// send.
     fn fill(&mut self, frame: &mut Vec<u8>) -> bool;
 
-    /// What its packets are.
+    /// The kind of the packets from this source.
     fn kind(&self) -> Kind;
 }
 
-/// What a visit of the token has shown.
+/// The result of one visit of the token.
 #[derive(Clone, Copy, Debug, Hash)]
 pub(crate) struct Visit {
     /// All members have stored all packets up to here.
     pub(crate) safe: u64,
-    /// Whether the token has gone round since the last one.
+    /// Whether the token has completed a rotation since the previous visit.
     pub(crate) is_back: bool,
-    /// Whether nobody has sent anything for a whole rotation, and all have all packets.
+    /// Whether no member has sent anything for a whole rotation, and all members have all packets.
     pub(crate) is_quiet: bool,
-    /// Whether what is safe was known a rotation before, and so to all.
+    /// Whether `safe` is unchanged since the previous visit, so that all members know it.
     pub(crate) is_told: bool,
-    /// How many packets were sent again.
+    /// The number of retransmitted packets.
     pub(crate) resent: u64,
 }
 
@@ -92,36 +96,36 @@ impl Circle {
         Circle { id, marks: vec![0; members.len()], members, ..Circle::default() }
     }
 
-    /// Up to where this member has stored all packets.
+    /// The packet up to which this member has stored everything.
     pub(crate) fn stored(&self) -> u64 {
-        // Those behind the last message have parts of the next one, and nothing to be stored yet. If
-        // they did not count, a large message would seem to stand still.
+        // Packets after the last complete message hold only fragments, so there is nothing to store
+        // yet. If they did not count, a large message would look like a stall.
         let is_all = self.stored >= self.last_message;
         let upto = if is_all { self.stored.max(self.delivered) } else { self.stored };
         upto.min(self.store.aru())
     }
 
-    /// Another member has stored all packets up to here.
+    /// Records that another member has stored all packets up to `upto`.
     pub(crate) fn has_stored(&mut self, node: NodeId, upto: u64) {
         if let Ok(place) = self.members.binary_search(&node) {
             self.marks[place] = self.marks[place].max(upto);
         }
     }
 
-    /// All members have stored all packets up to here, says one that knows.
+    /// Records another member's report that all members have stored all packets up to `upto`.
     pub(crate) fn have_stored(&mut self, upto: u64) {
         self.marks.iter_mut().for_each(|mark| *mark = upto.max(*mark));
     }
 
-    /// All members have stored all packets up to here, as far as it is known. Of itself this member
-    /// believes nobody else.
+    /// The packet up to which all members are known to have stored everything. For its own
+    /// progress, this member trusts only its local state.
     pub(crate) fn safe(&mut self, me: NodeId) -> u64 {
         let place = self.members.binary_search(&me).expect("this member is in the ring");
         self.marks[place] = self.stored();
         self.marks.iter().copied().min().unwrap_or(0)
     }
 
-    /// A packet has ended a message, which the host has to store.
+    /// Records that a packet has completed a message, which the host must store.
     pub(crate) fn message_ends(&mut self, seq: u64) {
         if self.stored >= self.last_message {
             self.stored = self.stored.max(seq - 1);
@@ -134,16 +138,16 @@ impl Circle {
         successor(&self.members, me)
     }
 
-    /// Whether a token is new here. Another copy of the last one is not, nor is an older one.
+    /// Accepts a token and returns whether it is new. Duplicates and older tokens are not.
     ///
     /// # Errors
-    /// If no member can have sent it: its numbers do not go with what is here.
+    /// If the token's numbers contradict the local state, so that no member can have sent it.
     pub(crate) fn arrives(&mut self, token: &Token) -> Result<bool, &'static str> {
         if token.hop <= self.hop {
             return Ok(false);
         }
         let Token { seq, aru, stored, wanted, .. } = token;
-        // Packets get their numbers from the token, so none is ahead of it.
+        // Packets get their sequence numbers from the token, so none can be ahead of it.
         let is_good = *seq >= self.left.seq.max(self.store.high())
             && seq - self.store.released() <= PACKETS_MAX as u64
             && stored.len() == self.members.len()
@@ -155,14 +159,14 @@ impl Circle {
         Ok(true)
     }
 
-    /// Whether a packet shows that the token has gone on since it was here. An older one may have been
-    /// on its way for long.
+    /// Whether a packet proves that the token has moved on since it left this member. An older
+    /// packet may just have been delayed.
     pub(crate) fn is_news(&self, packet: &Packet) -> bool {
         packet.seq > self.left.seq
     }
 
-    /// Sends what others lack and what waits here, and notes on the token what this member has.
-    /// Appends the packets to `packets`.
+    /// Processes the token: retransmits requested packets, sends new ones, and records this
+    /// member's progress on the token. Appends the packets to `packets`.
     pub(crate) fn visit(
         &mut self,
         (now, me): (Time, NodeId),
@@ -171,19 +175,19 @@ impl Circle {
         source: &mut impl Source,
         packets: &mut Vec<Bytes>,
     ) -> Visit {
-        // What the token said when it left, it still says after a whole rotation: so everybody has it. A
-        // token that was kept here has not been anywhere.
+        // If the aru has reached a number both when the token left and after a full rotation, all
+        // members have the packets up to it. A token that was held here has not rotated.
         let is_back = token.hop > self.left.hop;
         let received = if is_back { self.left.aru.min(token.aru.upto) } else { 0 };
         let safe = self.safe_by(me, token);
         self.store.release(received.min(self.delivered));
 
-        // However much waits at one member, it does not count for more than a full window: so all busy
-        // ones get the same, and one with little to send need not wait.
+        // A member's backlog counts for at most one full window. Busy members thus get equal
+        // shares, and a member with little to send does not have to wait.
         let counted = |source: &_| Source::backlog(source).min(limits.window as u64);
         let before = self.sent_meanwhile(token);
-        // Each may send one packet in any case. The others fill the window up to its end, and more than
-        // that by a part of a packet, so one with little to send would wait for as long as they are busy.
+        // Every member may send at least one packet. Busy members fill the window and overshoot it
+        // by part of a packet, so a member with little to send would otherwise starve.
         let mut quota = self.quota(token, counted(source), limits).saturating_sub(before).max(1);
         let mut sent = self.resend(token, received, quota, packets);
         let resent = packets.len() as u64;
@@ -214,12 +218,13 @@ impl Circle {
         Visit { safe, is_back, is_quiet, is_told, resent }
     }
 
-    /// How many bytes this member has sent since the token has left it last, if it did not go on.
+    /// The bytes that this member has already sent while holding the token, or 0 if the token has
+    /// moved on since.
     pub(crate) fn sent_meanwhile(&self, token: &Token) -> u64 {
         if token.hop > self.left.hop { 0 } else { self.sent }
     }
 
-    /// Adds what the token knows of stored packets to what is known here, and the other way round.
+    /// Merges the token's stored marks with the local ones, in both directions.
     fn safe_by(&mut self, me: NodeId, token: &mut Token) -> u64 {
         for (mark, upto) in self.marks.iter_mut().zip(&mut token.stored) {
             *mark = (*mark).max(*upto).min(token.seq);
@@ -229,19 +234,19 @@ impl Circle {
         safe
     }
 
-    /// Whether something waits at other members.
+    /// Whether other members have data waiting to be sent.
     pub(crate) fn others_wait(&self, token: &Token) -> bool {
         token.backlog > self.backlog
     }
 
-    /// Who has stored the least.
+    /// The lowest stored mark, and the member that has it.
     pub(crate) fn lowest_stored(&self, token: &Token) -> Mark {
         let marks = self.members.iter().zip(&token.stored);
         let (node, upto) = marks.min_by_key(|(_, upto)| **upto).expect("a ring has members");
         Mark { upto: *upto, by: (*upto < token.seq).then_some(*node) }
     }
 
-    /// Sends packets that others lack; returns how many bytes these are.
+    /// Retransmits the packets that other members requested. Returns their size in bytes.
     fn resend(
         &mut self,
         token: &mut Token,
@@ -252,12 +257,12 @@ impl Circle {
         let mut sent = 0;
         self.resent = self.resent.split_off(&(received + 1));
         token.wanted.retain(|seq| {
-            // One is sent in any case, or a full window would never drain.
+            // Always send at least one, or a full window would never drain.
             let Some(packet) = self.store.get(*seq).filter(|_| sent == 0 || sent < quota) else {
                 return *seq > received;
             };
-            // It was of no use last time: perhaps this member cannot reach the one that lacks it, and
-            // another one can.
+            // The last retransmission did not help. This member may be unable to reach the
+            // requester, so leave it to another member.
             if self.resent.remove(seq) {
                 return true;
             }
@@ -269,7 +274,8 @@ impl Circle {
         sent
     }
 
-    /// Asks for what is missing. What was sent since the token was here last may still be on its way.
+    /// Requests retransmission of missing packets. Packets sent since the token's last visit may
+    /// still be in flight, and are not requested yet.
     fn ask(&mut self, now: Time, token: &mut Token) {
         let mut missing = self.store.missing(self.left.seq.min(token.seq)).peekable();
         if missing.peek().is_none() {
@@ -290,7 +296,8 @@ impl Circle {
         }
     }
 
-    /// How many bytes this member may send now. All members share the window by what they have to send.
+    /// The number of bytes that this member may send now. Members share the window in proportion to
+    /// their backlogs.
     fn quota(&self, token: &Token, backlog: u64, limits: &Limits) -> u64 {
         let window = limits.window as u64;
         let others = token.sent.saturating_sub(self.sent);
@@ -324,12 +331,13 @@ impl Circle {
     }
 }
 
-/// So often a member asks for the same packets without a pause.
+/// How many times a member requests the same packets without pausing.
 const ASK_TIMES: u32 = 3;
-/// After that it waits so long each time: what can never arrive must not fill the network.
+/// The pause between further requests, so that packets that can never arrive do not flood the
+/// network.
 const ASK_PAUSE: Duration = Duration::from_millis(10);
 
-/// The member that gets a token next, of those in the order of their ids.
+/// The member that gets the token after `me`. `members` must be sorted by id.
 pub(crate) fn successor(members: &[NodeId], me: NodeId) -> NodeId {
     let next = members.iter().find(|node| **node > me);
     *next.or(members.first()).expect("this member is in the ring")

@@ -1,9 +1,9 @@
-//! Commit: the token of a new ring goes round twice, before anybody uses the ring.
+//! Commit: the commit token of a new ring makes two rotations before any member uses the ring.
 //!
-//! The node with the smallest id makes the commit token. In the first rotation each member adds what it
-//! has of its old ring. So when the token is back, all have agreed to this very ring. In the second one
-//! each of them learns that, and goes on to the recovery. A token that is lost in between takes the ring
-//! with it, and the next one gets a larger number.
+//! The node with the smallest id creates the commit token. In the first rotation, each member adds
+//! the state of its old ring, so when the token returns, all members have agreed to exactly this
+//! ring. In the second rotation, each member learns this and enters recovery. If the token is lost
+//! in the meantime, the ring is abandoned, and the next ring gets a larger number.
 
 use crate::circle::{Circle, successor};
 use crate::contract::Output;
@@ -15,14 +15,14 @@ use base::{NodeId, Time};
 use bytes::Bytes;
 use std::collections::BTreeSet;
 
-/// A ring that is not used yet.
+/// A ring that is being committed and is not in use yet.
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct Forming {
     pub(crate) ring: RingId,
     members: Vec<NodeId>,
-    /// The last hop of the commit token that was here.
+    /// The hop number of the commit token at its last visit.
     hop: u64,
-    /// What waits until the ring number is on the disk.
+    /// The commit token, while it waits for the ring number to become durable.
     blocked: Option<Commit>,
 }
 
@@ -33,20 +33,21 @@ impl Forming {
 }
 
 impl Ring {
-    /// Makes a ring of these members, who have all agreed.
+    /// Creates a ring of these members, all of which have agreed.
     pub(crate) fn make_ring(
         &mut self,
         now: Time,
         members: BTreeSet<NodeId>,
         out: &mut Vec<Output>,
     ) {
-        // The numbers between stay free, so that no two nodes that know different ones choose alike.
+        // The numbers in between stay unused, so that nodes that know different ring numbers do not
+        // choose the same one.
         let ring = RingId { seq: self.highest + RING_STEP, representative: self.config.me };
         let entries = members.into_iter().map(|node| Entry { node, past: None }).collect();
         self.commits(now, Commit { ring, hop: 0, entries }, out);
     }
 
-    /// The commit token is here.
+    /// Handles a commit token.
     pub(crate) fn commit(&mut self, now: Time, commit: Commit, out: &mut Vec<Output>) {
         match &mut self.state {
             State::Gather(gather) => {
@@ -54,8 +55,8 @@ impl Ring {
                 if is_agreed && commit.ring.seq > self.circle.id.seq && !commit.is_complete() {
                     self.commits(now, commit, out);
                 } else if commit.ring.seq > self.highest {
-                    // The others wait for this node, which has heard of more or of fewer since it has
-                    // agreed. Once it knows their ring, they believe that there will be none.
+                    // The others are waiting for this node, whose sets have changed since it
+                    // agreed. A Join with their ring number makes them abandon that ring.
                     self.highest = commit.ring.seq;
                     self.say_join(now, out);
                 }
@@ -66,7 +67,8 @@ impl Ring {
                     self.begin_recovery(now, commit, out);
                 }
             }
-            // It is back at the representative for the second time: all know that all have agreed.
+            // The token has returned to the representative a second time, so every member knows
+            // that all have agreed.
             State::Recovery(recovery) => {
                 let is_first = recovery.circle.members.first() == Some(&self.config.me);
                 let is_back = commit.ring == recovery.circle.id && commit.hop > recovery.hop;
@@ -78,7 +80,7 @@ impl Ring {
         }
     }
 
-    /// Adds what this member has of its old ring, and passes the commit token on.
+    /// Adds the state of this member's old ring to the commit token, and passes the token on.
     fn commits(&mut self, now: Time, mut commit: Commit, out: &mut Vec<Output>) {
         let store = &self.circle.store;
         let past = Past {
@@ -102,8 +104,8 @@ impl Ring {
         self.send_blocked(now, out);
     }
 
-    /// Passes the commit token on as soon as the ring number is on the disk: after a crash this node
-    /// could make another ring with the same name.
+    /// Passes the commit token on once the ring number is durable. Otherwise, after a crash, this
+    /// node could create another ring with the same id.
     pub(crate) fn send_blocked(&mut self, now: Time, out: &mut Vec<Output>) {
         if let State::Commit(forming) = &mut self.state
             && forming.ring.seq <= self.reserved
@@ -117,7 +119,8 @@ impl Ring {
         }
     }
 
-    /// Sends a token to the next member, and once more if nothing shows that it has come.
+    /// Sends a token to the next member, and schedules a retransmission in case there is no
+    /// evidence that it arrived.
     pub(crate) fn pass(&mut self, now: Time, to: NodeId, datagram: Bytes, out: &mut Vec<Output>) {
         self.copy = Some((to, datagram.clone()));
         self.timers.set(Timer::Retransmit, now + self.config.timing.retransmit);
@@ -125,7 +128,7 @@ impl Ring {
         out.push(Output::Send { to, datagram });
     }
 
-    /// All have agreed to the ring.
+    /// Enters recovery, once all members have agreed to the ring.
     fn begin_recovery(&mut self, now: Time, mut commit: Commit, out: &mut Vec<Output>) {
         let recovery = Recovery::new(self, &commit);
         let next = recovery.circle.successor(self.config.me);
@@ -137,7 +140,7 @@ impl Ring {
         self.pass(now, next, Message::Commit(commit).encode(), out);
     }
 
-    /// The representative brings the token of the new ring into being.
+    /// On the representative: creates the first regular token of the new ring.
     fn first_token(&mut self, now: Time, out: &mut Vec<Output>) {
         let State::Recovery(recovery) = &mut self.state else { return };
         let Circle { id: ring, members, .. } = &recovery.circle;
@@ -148,5 +151,5 @@ impl Ring {
     }
 }
 
-/// By how much the number of a ring is larger than any that its members know.
+/// The amount by which a new ring's number exceeds the highest one that its members know.
 const RING_STEP: u64 = 4;

@@ -1,4 +1,4 @@
-//! What operators and programs choose.
+//! The settings of a ring.
 
 use base::NodeId;
 use std::collections::BTreeSet;
@@ -9,60 +9,64 @@ use std::time::Duration;
 pub struct Config {
     /// This member.
     pub me: NodeId,
-    /// All that may be members, this one included. A first ring waits for them, but only for
+    /// All potential members, including this one. The first ring waits for them for at most
     /// [`Timing::settle`].
     pub known: BTreeSet<NodeId>,
-    /// Whether [`Input::Stored`](crate::Input::Stored) tells which messages this member has on its
-    /// disk. Else a message counts as stored as soon as it is here.
+    /// Whether the host reports durable messages with [`Input::Stored`](crate::Input::Stored).
+    /// Otherwise a message counts as stored as soon as it is received.
     pub stores: bool,
-    /// Whether messages that a ring has not sent when it breaks go with the next one. Else they are
-    /// dropped, for hosts whose messages mean something in one ring only.
+    /// Whether messages that are still unsent when a ring breaks are sent in the next ring.
+    /// Otherwise they are dropped, which suits hosts whose messages are valid in only one ring.
     pub carries_over: bool,
-    /// How long to wait for what.
+    /// Timeouts and intervals.
     pub timing: Timing,
-    /// Sizes.
+    /// Size limits.
     pub limits: Limits,
 }
 
-/// How long to wait for what.
+/// Timeouts and intervals.
 ///
-/// A killed process is noticed at once by the closed port that it leaves; [`Timing::token`] counts
-/// when a host or its network is gone. It must be longer than any pause of a healthy member: those of
-/// a busy host, a virtual machine that moves, a full disk.
+/// A killed process is detected immediately through its closed port, so [`Timing::token`] matters
+/// only when a host or its network fails. It must be longer than any pause of a healthy member,
+/// such as one caused by a busy host, a virtual machine migration or a full disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Timing {
-    /// After so long without the token it is lost, and with it the ring.
+    /// The token timeout. After this long without the token, a member considers it lost and the
+    /// ring broken.
     pub token: Duration,
-    /// After so long without a sign of the ring, a member sends the token that it had sent last once
-    /// more.
+    /// After this long without any activity on the ring, a member retransmits the token that it
+    /// sent last.
     pub retransmit: Duration,
-    /// How often a member that looks for others says so.
+    /// The interval between Join messages in the gather state.
     pub join: Duration,
-    /// How long it waits for the agreement of the others before it goes on without them.
+    /// How long a gathering member waits for the others to agree before it continues without them.
     pub consensus: Duration,
     /// How long a member that has just started waits for all others.
     pub settle: Duration,
-    /// How long the representative keeps a token that nobody needs. Shorter than `retransmit`.
+    /// How long the last sender holds an idle token. Must be shorter than `retransmit`.
     pub hold: Duration,
-    /// How often the representative tells other rings of its own.
+    /// The interval at which the representative announces its ring, so that other rings can merge
+    /// with it.
     pub merge: Duration,
-    /// After so long without progress by one member, the others go on without it.
+    /// How long a member may make no progress before the others expel it.
     pub stuck: Duration,
-    /// How long they do not let it in again.
+    /// How long an expelled member is kept out of the ring.
     pub quarantine: Duration,
 }
 
-/// Sizes, in bytes unless they say otherwise.
+/// Size limits, in bytes unless stated otherwise.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Limits {
-    /// The largest datagram with messages. What fits into the frames of the network is lost least.
+    /// The maximum size of a datagram that carries messages. Datagrams that fit the network's MTU
+    /// are the least likely to be lost.
     pub datagram: usize,
-    /// What all members together send in one rotation. It must fit into the buffer in which a member's
-    /// system keeps datagrams, or busy members lose them.
+    /// The flow control window: how much all members together may send in one rotation. It must fit
+    /// into a member's socket receive buffer, or busy members drop datagrams.
     pub window: usize,
-    /// The largest message.
+    /// The maximum size of a message.
     pub message: usize,
-    /// Datagrams that one member may lack while the others go on.
+    /// The number of datagrams that one member may lag behind before the others stop sending new
+    /// ones.
     pub unstable: u64,
 }
 
@@ -83,7 +87,7 @@ impl Default for Timing {
 }
 
 impl Timing {
-    /// All times in proportion to the time after which a token is lost.
+    /// Derives all timeouts and intervals proportionally from the token timeout.
     #[must_use]
     pub fn of(token: Duration) -> Timing {
         Timing {

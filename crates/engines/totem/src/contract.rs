@@ -1,4 +1,4 @@
-//! What a ring is told, and what it returns.
+//! The inputs and outputs of a ring.
 
 use crate::packing::Guarantee;
 use crate::ring_id::RingId;
@@ -7,57 +7,59 @@ use bytes::Bytes;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// Facts for a ring.
+/// Events that the host reports to a ring.
 #[derive(Clone, Debug)]
 pub enum Input {
-    /// The time has reached the deadline.
+    /// The ring's deadline has been reached.
     TimerExpired,
-    /// A datagram has come from another node. The host gives them in the order in which they have come,
-    /// and has made sure who sent them.
+    /// A datagram has arrived from another node. The host must pass datagrams in arrival order, and
+    /// must have verified the sender.
     Received {
         /// Its sender.
         from: NodeId,
         /// The datagram.
         datagram: Bytes,
     },
-    /// The port of another node is closed: its process is gone. Without this it is missed only after
-    /// [`Timing::token`](crate::Timing).
+    /// Another node's port is closed, so its process has exited. Without this input, the failure is
+    /// detected only after [`Timing::token`](crate::Timing).
     Closed {
         /// The node.
         node: NodeId,
     },
-    /// Another node can be reached now. What was announced before has not reached it.
+    /// Another node has become reachable. It has missed earlier announcements.
     Opened,
-    /// Only these nodes may be in a ring with this one. Without it, all may that say so.
+    /// Only these nodes may be in a ring with this one. Until this input is given, any node may
+    /// join.
     Allowed(BTreeSet<NodeId>),
-    /// These are needed most: if some nodes do not hear each other, others are left out first.
+    /// The nodes to prefer: if some nodes cannot reach each other, nodes outside this set are
+    /// excluded first.
     Vital(BTreeSet<NodeId>),
-    /// Messages to all members, in this order. None may be larger than
+    /// Messages to broadcast to all members, in this order. None may be larger than
     /// [`Limits::message`](crate::Limits).
     Submitted(Vec<(Bytes, Guarantee)>),
-    /// This member has on its disk what the packets of the ring up to here have brought.
+    /// The messages of the ring's packets up to `seq` are durable on this member.
     Stored {
         /// The ring.
         ring: RingId,
-        /// [`Output::Deliver`] names it.
+        /// The packet's sequence number, from [`Output::Deliver`].
         seq: u64,
     },
-    /// The number that [`Output::Reserve`] named is on the disk.
+    /// The number from [`Output::Reserve`] is durable.
     Reserved {
         /// The number.
         number: u64,
     },
-    /// The host wants to know that the ring is whole: [`Output::Confirmed`] answers, unless the ring
-    /// changes first.
+    /// Asks the ring to confirm that it is still intact. The ring responds with
+    /// [`Output::Confirmed`], unless the membership changes first.
     Confirm {
-        /// The host's number for the question.
+        /// The host's id for this request.
         number: u64,
     },
     /// This member is about to stop.
     Leave,
 }
 
-/// Commands of a ring. The host performs them in this order, before the next input.
+/// Commands from a ring. The host performs them in order, before the next input.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Output {
     /// Send a datagram to all other members of the ring. [`Ring::audience`](crate::Ring::audience) names
@@ -66,7 +68,7 @@ pub enum Output {
         /// The datagram.
         datagram: Bytes,
     },
-    /// Send a datagram to all nodes that may be there.
+    /// Send a datagram to all potential members, including those outside the ring.
     Announce {
         /// The datagram.
         datagram: Bytes,
@@ -78,85 +80,89 @@ pub enum Output {
         /// The datagram.
         datagram: Bytes,
     },
-    /// Write this number to the disk, in place of the last one, and say so by [`Input::Reserved`]. The
-    /// next start needs it, so that no ring gets a name that another one had.
+    /// Persist this number in place of the previous one, then report [`Input::Reserved`]. The next
+    /// start needs it to ensure that no ring id is reused.
     Reserve {
         /// The number.
         number: u64,
     },
     /// The next message of the order.
     Deliver(Delivery),
-    /// All members have the messages of the packets up to here, on their disks if they store them.
+    /// All members have the messages of the packets up to `seq`, on disk if they store messages.
     Safe {
         /// The last packet.
         seq: u64,
     },
-    /// Since [`Input::Confirm`] the token has gone round: all members are still in this ring. They have
-    /// everything that any of them had sent before the question, and so has this one delivered it.
+    /// The token has made a full rotation since [`Input::Confirm`], so all members are still in
+    /// this ring. They all have every message that any of them sent before the request, and this
+    /// member has delivered those messages.
     Confirmed {
-        /// The host's number for the question.
+        /// The host's id for the request.
         number: u64,
     },
-    /// The ring is broken, and only these members of it go on together. The messages that follow may be
-    /// missing at others; some before them may be missing everywhere.
+    /// The transitional configuration: the ring has broken, and only these members continue
+    /// together. Other members may lack the messages that follow, and some earlier messages may be
+    /// lost on all members.
     Transitional {
         /// The members of the old ring that also belong to the next one.
         members: Vec<NodeId>,
     },
-    /// A ring has begun. All messages that follow belong to it.
+    /// The regular configuration: a new ring has been installed. All messages that follow belong to
+    /// it.
     Regular {
         /// The ring.
         ring: RingId,
         /// Its members.
         members: Vec<NodeId>,
     },
-    /// Something that operators want to know.
+    /// An event to report to operators.
     Event(Event),
 }
 
-/// A message in its place.
+/// A delivered message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Delivery {
-    /// The packet that has ended it. Several messages may have the same.
+    /// The sequence number of the packet that completed the message. Several messages may share it.
     pub seq: u64,
-    /// Who has sent it.
+    /// The member that sent the message.
     pub sender: NodeId,
     /// The message.
     pub message: Bytes,
-    /// When its sender wants it to be delivered: a host that offers [`Guarantee::Safe`] waits for
-    /// [`Output::Safe`].
+    /// The delivery guarantee that the sender requested. To provide [`Guarantee::Safe`], the host
+    /// holds the message back until [`Output::Safe`] covers it.
     pub guarantee: Guarantee,
 }
 
-/// Something that operators want to know.
+/// An event to report to operators.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
     /// The token was lost.
     TokenLost,
-    /// A member looks for others.
+    /// This member has entered the gather state to form a new ring.
     Gathering {
-        /// Why.
+        /// The reason.
         why: &'static str,
     },
-    /// A member holds the others up, and they go on without it.
+    /// A member was stalling the ring, and the others continue without it.
     Expelled {
         /// The member.
         node: NodeId,
     },
-    /// A node is heard, but it does not agree, or cannot hear all others. They go on without it.
+    /// A node is reachable, but does not agree or cannot reach all other nodes. The others continue
+    /// without it for now.
     PutOff {
         /// The node.
         node: NodeId,
-        /// After this time they try again.
+        /// The time until they try again.
         time: Duration,
     },
-    /// This process stood still, or had no time.
+    /// This process was paused or starved of CPU time.
     Paused,
-    /// A datagram was no good.
+    /// An invalid datagram was rejected.
     Refused {
         /// Its sender.
         from: NodeId,
-        /// Why.
+        /// The reason.
         why: &'static str,
     },
 }

@@ -1,17 +1,17 @@
-//! What a ring counts, for operators.
+//! The metrics of a ring.
 
 use std::time::Duration;
 
-/// What has happened since the member has started.
+/// A ring's metrics since the member started.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Figures {
     /// Rotations of the token.
     pub rotations: u64,
-    /// The time of the last rotation.
+    /// The duration of the last rotation.
     pub rotation: Duration,
-    /// Packets that this member has sent again for others.
+    /// Packets that this member has retransmitted for other members.
     pub resent: u64,
-    /// Tokens that this member has sent again.
+    /// Tokens that this member has retransmitted.
     pub tokens_resent: u64,
     /// How often the token was lost.
     pub tokens_lost: u64,

@@ -1,6 +1,8 @@
-//! The datagrams as bytes: a byte for the kind, then the fields, all numbers little-endian.
+//! The wire format of the datagrams: one byte for the kind, then the fields. All numbers are
+//! little-endian.
 //!
-//! Decoders never panic, and allocate for what is there, not for what a length claims.
+//! Decoders never panic. They allocate according to the bytes present, not according to a claimed
+//! length.
 
 #[cfg(test)]
 mod tests;
@@ -15,7 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 type Read<T> = Result<T, &'static str>;
 
 impl Packet {
-    /// Begins the datagram of a new packet; its body follows.
+    /// Writes the header of a new packet. The caller appends the body.
     pub(crate) fn begin(out: &mut Vec<u8>, (ring, seq): (RingId, u64), sender: NodeId, kind: Kind) {
         out.put_u8(match kind {
             Kind::New => PACKET,
@@ -25,7 +27,7 @@ impl Packet {
         put_words(out, &[ring.seq, ring.representative.0, seq, sender.0]);
     }
 
-    /// What it carries.
+    /// The packet's payload.
     pub(crate) fn body(&self) -> Bytes {
         self.frame.slice(PACKET_HEADER..)
     }
@@ -70,10 +72,10 @@ impl Message {
         out.into()
     }
 
-    /// Reads a datagram.
+    /// Decodes a datagram.
     ///
     /// # Errors
-    /// Why it is none of a ring.
+    /// The reason why it is not a valid ring datagram.
     pub(crate) fn decode(frame: &Bytes) -> Read<Message> {
         let mut body = &frame[..];
         let message = match byte(&mut body)? {
@@ -106,8 +108,7 @@ fn join(body: &mut &[u8]) -> Read<Join> {
     Ok(Join { nodes, failed, hears, expelled, highest })
 }
 
-/// Reads numbers that only grow. If any were close to the end of all numbers, the next one would be
-/// none.
+/// Reads counters, and rejects values so large that incrementing them could overflow.
 fn numbers<const N: usize>(body: &mut &[u8]) -> Read<[u64; N]> {
     let numbers = words(body)?;
     let is_good = numbers.iter().all(|number| *number <= NUMBER_MAX);
@@ -216,15 +217,15 @@ fn past(body: &mut &[u8]) -> Read<Past> {
     Ok(Past { ring, aru, high, safe, obliged: nodes(body)? })
 }
 
-/// The most members of a ring.
+/// The maximum number of members in a ring.
 pub(crate) const MEMBERS_MAX: usize = 64;
-/// The most packets that a token may ask for.
+/// The maximum length of a token's retransmission list.
 pub(crate) const WANTED_MAX: usize = 64;
-/// The largest number of a ring, a packet or a hop.
+/// The largest valid ring number, sequence number or hop number.
 const NUMBER_MAX: u64 = 1 << 62;
-/// What comes before the body of a packet, in bytes.
+/// The size of a packet header, in bytes.
 pub(crate) const PACKET_HEADER: usize = 33;
-/// Most datagrams without messages are smaller, in bytes.
+/// The initial buffer size in bytes, which fits most datagrams that carry no messages.
 const SMALL: usize = 128;
 
 const PACKET: u8 = 1;

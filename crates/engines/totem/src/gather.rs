@@ -1,15 +1,17 @@
 //! Gather: nodes agree on the members of the next ring.
 //!
-//! Each one says whom it has heard of, and which of them have failed. What it hears it adds to its own,
-//! so all of them come to the same sets. When everybody in them has said the same, the one with the
-//! smallest id makes the ring. Both sets only grow until then: so it ends. Source: Amir et al., 1995,
-//! section 5.
+//! Each node announces two sets: the nodes that it knows of, and those of them that have failed. It
+//! merges the sets that it receives into its own, so all nodes converge on the same sets. When all
+//! remaining nodes have announced identical sets, the one with the smallest id creates the ring.
+//! Both sets only grow until then, which guarantees termination. Source: Amir et al., 1995, section
+//! 5.
 //!
 //! # Deviations
-//! - Each one also says whom it hears, and a ring is made only of nodes that all hear each other. Else
-//!   one link that works in no or in one direction would break each ring as soon as it is there.
-//! - A node that holds the others up, or cannot hear all of them, is kept out for a while, or it would
-//!   break their ring again and again.
+//! - Each node also announces the nodes from which it receives messages, and a ring is formed only
+//!   from fully connected nodes. Otherwise a single broken or one-way link would break every ring
+//!   as soon as it formed.
+//! - A node that stalls the others, or cannot reach all of them, is banned for a while. Otherwise
+//!   it would break their ring repeatedly.
 
 use crate::config::Timing;
 use crate::contract::{Event, Output};
@@ -35,23 +37,24 @@ impl Ban {
     }
 }
 
-/// What a node has heard.
+/// The state of a node in the gather state.
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct Gather {
     me: NodeId,
-    /// All that it knows of, itself included.
+    /// All nodes that it knows of, including itself.
     pub(crate) nodes: BTreeSet<NodeId>,
-    /// Those that the next ring has to do without.
+    /// The nodes that are excluded from the next ring.
     pub(crate) failed: BTreeSet<NodeId>,
-    /// Those that have named exactly these sets.
+    /// The nodes that have announced exactly these sets.
     agreed: BTreeSet<NodeId>,
-    /// Whom each one hears that has spoken since this node looks for others, itself included.
+    /// For this node and each node that has sent a Join in this gather: the nodes from which it
+    /// receives messages.
     hears: BTreeMap<NodeId, BTreeSet<NodeId>>,
-    /// Whether it has waited long enough for others that it has not heard yet.
+    /// Whether this node has waited long enough for nodes that have not responded yet.
     has_settled: bool,
-    /// Whether it has already left it to others for a while to go on.
+    /// Whether this node has already waited once for the others to proceed.
     has_waited: bool,
-    /// Who is left out last.
+    /// The nodes to exclude last.
     vital: BTreeSet<NodeId>,
 }
 
@@ -61,30 +64,31 @@ impl Gather {
         self.nodes.difference(&self.failed).copied().collect()
     }
 
-    /// Whether all have said the same, and hear each other.
+    /// Whether all members have announced the same sets and are fully connected.
     fn is_agreed(&self) -> bool {
         let members = self.members();
         let hears_all = |node| self.hears.get(node).is_some_and(|heard| members.is_subset(heard));
         members.is_subset(&self.agreed) && members.iter().all(hears_all)
     }
 
-    /// Whether this node has heard all that may be in the next ring.
+    /// Whether this node has received messages from all candidates for the next ring.
     fn hears_all(&self) -> bool {
         self.members().is_subset(&self.hears[&self.me])
     }
 
-    /// Notes whom another node hears.
+    /// Records the nodes from which `from` receives messages.
     fn hear(&mut self, from: NodeId, hears: BTreeSet<NodeId>) {
         self.hears.insert(from, hears);
         self.is_heard(from);
     }
 
-    /// Notes that this node hears another one.
+    /// Records that this node has received a message from `from`.
     pub(crate) fn is_heard(&mut self, from: NodeId) {
         self.hears.entry(self.me).or_default().insert(from);
     }
 
-    /// Whether two nodes hear each other, or one is alive, as far as this node can know.
+    /// Whether two nodes can reach each other, as far as this node knows. If both are the same
+    /// node, whether it is alive.
     fn is_linked(&self, one: NodeId, other: NodeId) -> bool {
         if one == other {
             return self.hears.values().any(|heard| heard.contains(&one));
@@ -96,8 +100,9 @@ impl Gather {
         }
     }
 
-    /// Those that all hear each other. Of the others the one goes first that is not vital, then the one
-    /// that fewest hear; of several, that with the largest id. So all nodes choose alike.
+    /// A fully connected subset of the members. Nodes are removed one at a time: non-vital nodes
+    /// first, then the node with the fewest links, then the largest id. All nodes therefore choose
+    /// the same subset.
     fn circle(&self) -> BTreeSet<NodeId> {
         let mut circle = self.members();
         loop {
@@ -112,12 +117,13 @@ impl Gather {
         }
     }
 
-    /// Whom the next ring has to do without, because the time to agree is over. `None` if this node
-    /// leaves it to others once more.
+    /// The nodes to exclude from the next ring after the consensus timeout. `None` if this node
+    /// should first wait for the others to proceed.
     fn missing(&self) -> Option<Vec<NodeId>> {
         let members = self.members();
         if self.is_agreed() {
-            // The one that is to make the ring may still wait for others, but not for ever.
+            // The future representative may still be waiting for other nodes, but must not wait
+            // indefinitely.
             let first = members.first().filter(|first| **first != self.me && self.has_waited)?;
             return Some(vec![*first]);
         }
@@ -126,14 +132,14 @@ impl Gather {
             let without = if circle == members { &self.agreed } else { &circle };
             return Some(members.difference(without).copied().collect());
         }
-        // The others go on without this node, and will say so.
+        // The others will continue without this node, and will announce that.
         let is_lost = |node: &&NodeId| !self.is_linked(self.me, **node);
         self.has_waited.then(|| members.iter().filter(is_lost).copied().collect())
     }
 }
 
 impl Ring {
-    /// Begins to look for the members of a new ring, or begins anew with other sets.
+    /// Enters the gather state, or restarts it with new sets.
     pub(crate) fn gather(
         &mut self,
         now: Time,
@@ -167,7 +173,7 @@ impl Ring {
         self.try_commit(now, out);
     }
 
-    /// Tells all that may be there what this node knows.
+    /// Sends a Join with this node's sets to all potential members.
     pub(crate) fn say_join(&mut self, now: Time, out: &mut Vec<Output>) {
         let State::Gather(Gather { nodes, failed, hears, .. }) = &self.state else { return };
         let expelled = self.expelled.iter().filter(|(node, _)| failed.contains(node));
@@ -181,12 +187,13 @@ impl Ring {
         self.timers.set(Timer::Join, now + self.config.timing.join);
     }
 
-    /// Another node looks for members.
+    /// Handles a Join from another node.
     pub(crate) fn joins(&mut self, now: Time, from: NodeId, join: &Join, out: &mut Vec<Output>) {
         let me = self.config.me;
         match &self.state {
             State::Operational => {
-                // It wants nothing of this ring, or has wanted the ring that is there now.
+                // The sender has excluded this member, or the Join is a stale one that led to the
+                // current ring.
                 if join.failed.contains(&me) || self.is_before_this_ring(from, join) {
                     return;
                 }
@@ -195,7 +202,7 @@ impl Ring {
                 self.gather(now, nodes, BTreeSet::new(), "another node looks for a ring", out);
             }
             State::Gather(_) => {}
-            // Only a member that knows the new ring can have given it up.
+            // Only a member that knows the new ring can have abandoned it.
             State::Commit(forming) => {
                 if !forming.nodes().contains(&from) || join.highest < forming.ring.seq {
                     return;
@@ -213,10 +220,10 @@ impl Ring {
             }
         }
         self.highest = self.highest.max(join.highest);
-        self.reserve(out); // beside the agreement, which the disk would hold up later
+        self.reserve(out); // in parallel with gather, so the disk causes no delay later
         if self.has_member(from) {
-            // They come back at the same time for all. If each one began to count when it hears of
-            // them, one after the other would tell the rest to wait anew.
+            // Bans must end at the same time on all members. If each member started a full ban on
+            // learning of it, they would keep renewing each other's bans.
             for (node, left) in join.expelled.iter().filter(|(node, _)| **node != me) {
                 let time = Duration::from_millis(*left).min(self.config.timing.quarantine);
                 if self.expelled.len() < MEMBERS_MAX {
@@ -228,7 +235,7 @@ impl Ring {
             let heard_all = gather.hears_all();
             gather.hear(from, join.hears.clone());
             if !heard_all && gather.hears_all() {
-                self.say_join(now, out); // the others wait for it
+                self.say_join(now, out); // the others are waiting for this Join
             }
         }
         self.compare(now, from, join, out);
@@ -238,8 +245,8 @@ impl Ring {
         join.highest < self.circle.id.seq && self.has_member(from)
     }
 
-    /// Another node may have put this one off. Then both try again at the same time: if each had a time
-    /// of its own, one would always call while the other does not listen.
+    /// Mirrors a ban that another node has placed on this one, so that both retry at the same time.
+    /// With independent timers, one side would always retry while the other still ignores it.
     pub(crate) fn is_put_off(&mut self, now: Time, from: NodeId, join: &Join) {
         // A late message from before this ring would make this node drop the sender's tokens.
         let is_old = self.is_operational() && self.is_before_this_ring(from, join);
@@ -252,9 +259,9 @@ impl Ring {
         }
     }
 
-    /// Both sides time a ban on their own clocks, so the side with the faster clock calls first. If
-    /// that call were ignored, the caller would ban this node for twice as long, and would be early
-    /// again after that: the two would never meet.
+    /// Both sides time a ban on their own clocks, so the side with the faster clock sends a Join
+    /// first. If that Join were ignored, its sender would ban this node for twice as long and would
+    /// then be early again, so the two would never merge.
     pub(crate) fn lift_ending_ban(&mut self, now: Time, from: NodeId, join: &Join) {
         let is_ending = self.expelled.get(&from).is_some_and(|ban| now >= ban.lenient_from);
         if is_ending && !join.failed.contains(&self.config.me) {
@@ -262,12 +269,12 @@ impl Ring {
         }
     }
 
-    /// Adds what another node knows, or notes that it agrees.
+    /// Merges another node's sets into this node's, or records that it agrees.
     fn compare(&mut self, now: Time, from: NodeId, join: &Join, out: &mut Vec<Output>) {
         let me = self.config.me;
-        // Who has had no ring yet knows nothing better.
+        // A node that has not been in a ring yet trusts every sender.
         let is_member = self.has_member(from) || self.circle.members.is_empty();
-        // What is said of nodes that may not be here does not count.
+        // Ignore entries about nodes that are not allowed.
         let mut join = join.clone();
         join.nodes.retain(|node| self.is_allowed(*node));
         join.failed.retain(|node| self.is_allowed(*node));
@@ -278,7 +285,7 @@ impl Ring {
         }
         let is_known = join.nodes.is_subset(&gather.nodes) && join.failed.is_subset(&gather.failed);
         if is_known || gather.failed.contains(&from) {
-            return; // it hears what this node knows, or has no say in this ring
+            return; // the sender will learn this node's sets, or is excluded
         }
         let (mut nodes, mut failed) = (gather.nodes.clone(), gather.failed.clone());
         nodes.extend(&join.nodes);
@@ -288,7 +295,7 @@ impl Ring {
         if join.failed.contains(&me) {
             failed.insert(from);
         } else if is_member {
-            // What nodes of other rings think of the members of this one does not count.
+            // Nodes of other rings cannot declare members of this ring failed.
             failed.extend(&join.failed);
         }
         if nodes == gather.nodes && failed == gather.failed {
@@ -304,10 +311,11 @@ impl Ring {
         }
     }
 
-    /// Makes the ring if all agree, and this node is the one to do it.
+    /// Creates the ring if all members agree and this node is the representative.
     fn try_commit(&mut self, now: Time, out: &mut Vec<Output>) {
         let State::Gather(gather) = &self.state else { return };
-        // At the very first, all that may be there are expected; later the members of the last ring.
+        // The first ring waits for all known nodes; later rings wait for the members of the
+        // previous ring.
         let expected = |node: &NodeId| gather.nodes.contains(node) || !self.is_allowed(*node);
         let is_whole = if self.circle.members.is_empty() {
             self.config.known.iter().all(expected)
@@ -323,7 +331,7 @@ impl Ring {
         }
     }
 
-    /// This node has waited for others that it has never heard.
+    /// Stops waiting for nodes that have never responded.
     pub(crate) fn settled(&mut self, now: Time, out: &mut Vec<Output>) {
         if let State::Gather(gather) = &mut self.state {
             gather.has_settled = true;
@@ -331,7 +339,7 @@ impl Ring {
         }
     }
 
-    /// Some have not agreed in time: the ring goes on without them.
+    /// Handles the consensus timeout by excluding the nodes that have not agreed.
     pub(crate) fn consensus_missed(&mut self, now: Time, out: &mut Vec<Output>) {
         let State::Gather(gather) = &mut self.state else { return };
         let Some(missing) = gather.missing() else {
@@ -347,8 +355,8 @@ impl Ring {
         self.gather(now, nodes, failed, "some do not answer", out);
     }
 
-    /// A node is heard, and yet no ring with it comes about. Each time it has to wait twice as long for
-    /// the next attempt, for which the others have to leave their ring.
+    /// Bans a node that is reachable but with which no ring could be formed. The ban doubles each
+    /// time, because every attempt forces the others to leave their ring.
     fn put_off(&mut self, now: Time, node: NodeId, out: &mut Vec<Output>) {
         let times = self.put_off.entry(node).or_insert(0);
         let Timing { merge, quarantine, .. } = self.config.timing;
@@ -359,7 +367,7 @@ impl Ring {
     }
 }
 
-/// The largest exponent by which a node is put off.
+/// The maximum exponent of the ban's exponential backoff.
 const PUT_OFF_MAX: u32 = 16;
 /// A ban tolerates clocks whose rates differ by one part in this many.
 const DRIFT_DIVISOR: u32 = 8;

@@ -1,20 +1,99 @@
-//! Totem: members pass a token, and whoever has it gives its messages the next places in the order.
+//! Totem: total-order broadcast on a token ring, without a leader and without a vote on each
+//! message.
 //!
-//! All members deliver the same messages in the same order, without a leader and without a vote on each
-//! message. When members are lost or come, they make a new ring, and say so in the same stream: what
-//! was delivered before, everybody has who goes on.
+//! The members form a logical ring and pass a token around it. A message travels from one member to
+//! all members like this:
 //!
-//! [`Ring`] is a [`Machine`](base::Machine) over [`Input`] and [`Output`]. Its host sends datagrams,
-//! which may be lost, come twice, or overtake each other.
+//! 1. The host submits the message, and the member queues it until it holds the token.
+//! 2. The token holder takes the next sequence numbers from the token, broadcasts its packets, and
+//!    passes the token on.
+//! 3. Each member delivers the packets in sequence order (*agreed* delivery). A member that misses
+//!    a packet requests it on the token, and any member that has it retransmits it.
+//! 4. The token also carries how far each member has stored the packets. Once all members have a
+//!    message, the ring reports it as *safe*.
 //!
-//! | module | has |
+//! When the token is lost, or a node joins or leaves, the nodes form a new ring. They agree on its
+//! members (*gather*), confirm it with a commit token (*commit*), and exchange the packets of the
+//! old ring that some of them lack (*recovery*). The change is reported in order with the messages:
+//! first a *transitional* configuration with the members that continue together, then the *regular*
+//! configuration of the new ring. This model is called extended virtual synchrony.
+//!
+//! The crate has two layers:
+//! - [`Ring`] implements the protocol above. It persists only a ring number and needs no quorum, so
+//!   every partition continues as a ring of its own.
+//! - [`replica::Replica`] builds a durable, replicated log on a ring, and implements the same
+//!   [`broadcast`] contract as the other engines. Only a ring with a quorum of the voters commits
+//!   entries.
+//!
+//! # How to host a ring
+//! [`Ring`] is a [`Machine`](base::Machine) and does no I/O. The host creates it with
+//! [`Ring::start`], gives it one [`Input`] at a time, and performs every [`Output`] in order before
+//! the next input.
+//!
+//! - **Network.** Send [`Output::Cast`] to [`Ring::audience`], [`Output::Announce`] to all
+//!   potential members, and [`Output::Send`] to one node. Datagrams may be lost, duplicated or
+//!   reordered. Verify the sender of each datagram before passing it in as [`Input::Received`]. If
+//!   you can detect that a peer's port has closed, report [`Input::Closed`], which avoids waiting
+//!   for the token timeout.
+//! - **Time.** Give [`Input::TimerExpired`] at the ring's deadline. All members need the same
+//!   [`Timing`] and [`Limits`].
+//! - **Disk.** Persist the number from [`Output::Reserve`], confirm it with [`Input::Reserved`],
+//!   and pass it to [`Ring::start`] after a restart. With [`Config::stores`], also report with
+//!   [`Input::Stored`] which delivered messages are durable.
+//! - **Messages.** Submit them with [`Input::Submitted`], and apply each [`Output::Deliver`] in
+//!   order. For [`Guarantee::Safe`], hold the message and all later ones back until
+//!   [`Output::Safe`] covers it.
+//! - **Membership.** [`Output::Transitional`] and [`Output::Regular`] report changes.
+//!   [`Input::Allowed`] restricts which nodes may join, and [`Input::Leave`] leaves gracefully.
+//!
+//! # How to host a replica
+//! A replica takes [`broadcast::Input`] and emits [`broadcast::Output`]. It hosts its ring itself.
+//!
+//! - **Journal.** Persist every [`broadcast::Record`] in order, and report up to where the records
+//!   are durable. After a restart, pass the recovered log to [`replica::Replica::open`].
+//! - **Connections.** Listen and dial as requested. The ring's datagrams use these connections, or
+//!   the channel [`replica::DATAGRAMS`] if UDP is configured.
+//! - **Service.** Every member proposes its own clients' requests and executes all delivered
+//!   requests in order ([`broadcast::Order::Requests`]). After each `Primary` view, propose again
+//!   the items that have not been delivered. Report progress with [`replica::Replica::applied`],
+//!   and membership changes with [`replica::Replica::reconfigure`]. A member that is far behind is
+//!   sent a snapshot.
+//!
+//! # Invariants
+//! - No two rings have the same [`RingId`], even across crashes.
+//! - All members deliver the messages of a ring in the same order, and none twice.
+//! - Two members that move from one ring to the same next ring have delivered the same messages in
+//!   between.
+//! - A message that is reported as safe is on every member of the ring. If the ring breaks, each
+//!   member that does not crash still delivers it.
+//! - A replica commits an entry only after all members of a ring with a quorum have it on disk.
+//!
+//! # Sources
+//! - The ring: Amir, Moser, Melliar-Smith, Agarwal, Ciarfella, "The Totem Single-Ring Ordering and
+//!   Membership Protocol", 1995.
+//! - The replica: Amir, Tutu, "From Total Order to Database Replication", 2002.
+//!
+//! `docs/protocols/totem.md` lists the messages and shows transcripts.
+//!
+//! # Deviations from the 1995 paper
+//! - Flow control counts bytes, not messages.
+//! - The token carries how far each member has stored the packets, so "safe" can mean "on every
+//!   disk". Members also send this information directly, without waiting for the token.
+//! - An idle token stays with the last sender, and other members request it when they need it. If
+//!   members store messages, a sole sender keeps the token between its messages.
+//! - A ring is formed only from nodes that can all reach each other.
+//! - A node that stalls the ring, or cannot reach all members, is banned for a while.
+//!
+//! # Modules
+//! | module | contents |
 //! |---|---|
-//! | `ring` | the machine, and what it does with each input |
-//! | `gather`, `commit`, `recovery`, `operational` | its states |
-//! | `circle`, `store` | one ring: what happens when the token is here, and the packets |
-//! | `resting`, `questions` | where the token rests, and what it confirms |
-//! | `packing` | how messages become packets |
-//! | `message`, `frames` | the datagrams |
+//! | `ring` | the state machine and its input handling |
+//! | `gather`, `commit`, `recovery`, `operational` | the four states |
+//! | `circle`, `store` | one ring: token processing and packet storage |
+//! | `resting`, `questions` | holding an idle token, and confirming that the ring is intact |
+//! | `packing` | packing and fragmenting messages into packets |
+//! | `message`, `frames` | the datagrams and their encoding |
+//! | [`replica`] | the replicated log |
 
 mod circle;
 mod commit;

@@ -1,4 +1,4 @@
-//! The datagrams of a ring: who sends which, when and why.
+//! The datagrams of a ring: their senders, timing and purpose.
 
 use crate::ring_id::RingId;
 use base::NodeId;
@@ -12,21 +12,22 @@ pub(crate) enum Message {
     Token(Token),
     Join(Join),
     Commit(Commit),
-    /// The representative tells all nodes of its ring, so that rings find each other when their
-    /// network is whole again.
+    /// The representative announces its ring to all nodes, so that rings merge after a partition
+    /// heals.
     Presence(RingId),
-    /// A member has something to send, and asks the one with which the token rests.
+    /// A member that has something to send requests the token from the member that holds it.
     Release(RingId),
-    /// A member has stored all packets up to here: nobody need wait until the token has told so.
+    /// A member has stored all packets up to here. This spreads the information faster than the
+    /// token.
     Stored(RingId, u64),
-    /// All members have, says the one with which the token rests.
+    /// The member that holds the token reports that all members have stored all packets up to here.
     Safe(RingId, u64),
-    /// A member leaves its ring, which need not wait until it misses the token.
+    /// A member leaves its ring, so the others need not wait for the token timeout.
     Leave(RingId),
 }
 
 impl Message {
-    /// The ring number that its receiver would take note of.
+    /// The ring number that a receiver would record from this datagram.
     pub(crate) fn ring_number(&self) -> u64 {
         match self {
             Message::Join(join) => join.highest,
@@ -41,68 +42,71 @@ impl Message {
     }
 }
 
-/// Messages of a member to all. Only who has the token may send new ones, with the next numbers; so
-/// all members put them into the same order.
+/// A member's messages to all members. Only the token holder may send new packets, with the next
+/// sequence numbers, so all members order them identically.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Packet {
     pub(crate) ring: RingId,
-    /// The place in the order of the ring, from 1 on.
+    /// The sequence number within the ring, starting at 1.
     pub(crate) seq: u64,
-    /// Who gave it this place. Others may send it again.
+    /// The original sender. Other members may retransmit the packet.
     pub(crate) sender: NodeId,
     pub(crate) kind: Kind,
-    /// The datagram itself, to be sent again as it is.
+    /// The encoded datagram, which is retransmitted unchanged.
     pub(crate) frame: Bytes,
 }
 
-/// What a packet has, and what becomes of the token behind it.
+/// The content of a packet, and what happens to the token after it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Kind {
-    /// Messages. The token goes on.
+    /// New messages. The token is passed on.
     New,
-    /// Messages. The token stays with the sender, or at least comes back to it before anybody else sends.
+    /// New messages. The token stays with the sender, or at least returns to it before any other
+    /// member sends.
     Lone,
-    /// A packet of an older ring, whose members bring each other to the same state before the new ring
-    /// begins.
+    /// A packet of an older ring, retransmitted during recovery so that its members reach the same
+    /// state before the new ring starts.
     Recovered,
 }
 
-/// The right to send, and what all members have. It goes from member to member, in the order of their
-/// ids.
+/// The token, which grants the right to send and carries the progress of all members. It passes
+/// from member to member in order of their ids.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Token {
     pub(crate) ring: RingId,
-    /// Counts each way from a member to the next. A second copy of a token has an old number.
+    /// Incremented each time the token is passed on. A duplicate token has a stale hop number.
     pub(crate) hop: u64,
-    /// The last packet that anybody has sent.
+    /// The sequence number of the last packet that any member has sent.
     pub(crate) seq: u64,
-    /// Who has sent it. The representative, if there is none.
+    /// The sender of that packet, or the representative if there is none.
     pub(crate) speaker: NodeId,
-    /// Up to where all have received.
+    /// The aru (all received up to): the packet up to which all members have received everything.
     pub(crate) aru: Mark,
-    /// Up to where each member has stored all, in the order of their ids. So whoever gets the token knows
-    /// at once what is stored everywhere.
+    /// For each member, in order of ids, the packet up to which it has stored everything. A member
+    /// that receives the token thus knows immediately what is stored everywhere.
     pub(crate) stored: Vec<u64>,
-    /// What was sent in the last rotation, in bytes.
+    /// The bytes sent in the last rotation.
     pub(crate) sent: u64,
-    /// What waits to be sent at all members together, in bytes; of each no more than the window.
+    /// The total backlog of all members, in bytes. Each member contributes at most one window.
     pub(crate) backlog: u64,
-    /// While a ring begins: how many members have packets of their old ring that others may lack.
+    /// During recovery: the number of members that still have old packets to retransmit.
     pub(crate) recovering: u64,
-    /// Packets that some member lacks. Whoever has one sends it.
+    /// The retransmission list: packets that some member lacks. Any member that has one retransmits
+    /// it.
     pub(crate) wanted: Vec<u64>,
 }
 
-/// Up to where all members have something: the smallest number that any has put in.
+/// A low-water mark across all members: the smallest number that any member has reported.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Mark {
     pub(crate) upto: u64,
-    /// Who has lowered it last. Only this member may raise it.
+    /// The member that last lowered the mark. Only that member may raise it.
     pub(crate) by: Option<NodeId>,
 }
 
 impl Mark {
-    /// A member that has all up to `mine` of `seq` passes the token on.
+    /// Updates the mark as the token passes a member that has all packets up to `mine`, out of
+    /// `seq`.
     pub(crate) fn pass(&mut self, me: NodeId, mine: u64, seq: u64) {
         if mine < self.upto || self.by.is_none_or(|by| by == me) {
             self.upto = mine;
@@ -111,29 +115,30 @@ impl Mark {
     }
 }
 
-/// A node wants a new ring: it has started, or its ring is broken, or it has heard of others. It says
-/// so again and again until all agree.
+/// A node's request for a new ring, sent because it has started, its ring has broken, or it has
+/// discovered other nodes. It is repeated until all nodes agree.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Join {
-    /// Whom it has heard of, itself included.
+    /// The nodes that the sender knows of, including itself.
     pub(crate) nodes: BTreeSet<NodeId>,
-    /// Which of them the new ring has to do without.
+    /// The subset of `nodes` to exclude from the new ring.
     pub(crate) failed: BTreeSet<NodeId>,
-    /// Whom it has heard since it looks for others, itself included.
+    /// The nodes from which the sender has received messages during this gather, including itself.
     pub(crate) hears: BTreeSet<NodeId>,
-    /// Which of the failed ones are not to come back soon, and after how many milliseconds they may.
+    /// The failed nodes that are banned, each with the remaining time in milliseconds.
     pub(crate) expelled: BTreeMap<NodeId, u64>,
-    /// The largest ring number that it knows.
+    /// The largest ring number that the sender knows.
     pub(crate) highest: u64,
 }
 
-/// Makes a new ring when all agree on its members. It goes round twice: first each member adds what it
-/// has of its old ring, then each learns that all have agreed, and what they have.
+/// The commit token, which creates a new ring once all members agree. In its first rotation, each
+/// member adds the state of its old ring. In the second, each member learns that all have agreed,
+/// and their states.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Commit {
     pub(crate) ring: RingId,
     pub(crate) hop: u64,
-    /// In the order of their ids.
+    /// The members, in order of their ids.
     pub(crate) entries: Vec<Entry>,
 }
 
@@ -141,21 +146,22 @@ pub(crate) struct Commit {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Entry {
     pub(crate) node: NodeId,
-    /// What it has of its old ring, once the token was there.
+    /// The state of the member's old ring, once the token has visited it.
     pub(crate) past: Option<Past>,
 }
 
-/// What a member has of its old ring.
+/// A member's state in its old ring.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Past {
     pub(crate) ring: RingId,
-    /// It has all packets up to here.
+    /// The member has all packets up to here.
     pub(crate) aru: u64,
     /// The last packet that it has.
     pub(crate) high: u64,
-    /// It knows that all members of that ring have stored all up to here.
+    /// The member knows that all members of that ring have stored all packets up to here.
     pub(crate) safe: u64,
-    /// Whose packets behind a gap somebody may have delivered already: see `recovery`.
+    /// The senders whose packets after a gap some member may already have delivered. See
+    /// `recovery`.
     pub(crate) obliged: BTreeSet<NodeId>,
 }
 

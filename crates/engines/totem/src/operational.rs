@@ -11,7 +11,7 @@ use crate::ring::{Ring, State, Timer};
 use base::Time;
 use std::collections::BTreeSet;
 
-/// New messages of this member.
+/// The source of this member's new messages.
 struct Fresh<'a> {
     sending: &'a mut Sending,
     size_max: usize,
@@ -35,25 +35,26 @@ impl Source for Fresh<'_> {
 }
 
 impl Ring {
-    /// A ring is installed, and its token is here.
+    /// Starts normal operation in a newly installed ring. This member holds the token.
     pub(crate) fn begin_operation(&mut self, now: Time, token: Token, out: &mut Vec<Output>) {
         self.timers = base::Timers::default();
         if self.circle.members.first() == Some(&self.config.me) {
             self.timers.set(Timer::Merge, now + self.config.timing.merge);
         }
-        self.questions = Questions::default(); // they were about the last ring
-        self.deliver(out); // what members have sent that were quicker
+        self.questions = Questions::default(); // they concerned the previous ring
+        self.deliver(out); // messages from members that installed the ring earlier
         let next = self.circle.successor(self.config.me);
         if next == self.config.me {
             return self.turn(now, token, out);
         }
-        // The token has had its visit. After a second one at once, it would seem to have gone round, and
-        // this member would forget packets that others lack.
+        // The token has already been processed here. A second visit now would look like a full
+        // rotation, and this member would discard packets that others lack.
         self.forward(now, token, next, out);
-        self.want_token(now, out); // nobody knows yet what waits here
+        self.want_token(now, out); // the token does not show this backlog yet
     }
 
-    /// The token is here: sends, passes it on, then delivers. The next member need not wait for that.
+    /// Handles the token: sends packets, passes the token on, then delivers. In this order, the
+    /// next member does not wait for the deliveries.
     pub(crate) fn turn(&mut self, now: Time, mut token: Token, out: &mut Vec<Output>) {
         let me = self.config.me;
         let next = self.circle.successor(me);
@@ -73,7 +74,7 @@ impl Ring {
             self.safe = self.safe.max(visit.safe);
             if next == me {
                 token.hop += 1;
-                // Nobody else has to be heard: the next visit is now, as long as it changes anything.
+                // A single-member ring: process the token again immediately, until nothing changes.
                 self.deliver(out);
                 self.tell_safe(is_safer, out);
                 self.questions.visited(visit.is_back, token.seq);
@@ -108,14 +109,14 @@ impl Ring {
         }
     }
 
-    /// Answers the questions whose answers are known.
+    /// Emits `Confirmed` for each confirmation request that is complete.
     pub(crate) fn confirm(&mut self, out: &mut Vec<Output>) {
         while let Some(number) = self.questions.answered(self.safe) {
             out.push(Output::Confirmed { number });
         }
     }
 
-    /// This member has something to send.
+    /// Requests the token if this member has something to send.
     pub(crate) fn want_token(&mut self, now: Time, out: &mut Vec<Output>) {
         if !self.sending.is_empty() {
             self.wake(now, out);
@@ -130,7 +131,7 @@ impl Ring {
         }
     }
 
-    /// Takes the messages out of a packet.
+    /// Unpacks and delivers the messages in a packet.
     pub(crate) fn open(&mut self, packet: &Packet, out: &mut Vec<Output>) {
         if packet.kind == Kind::Recovered {
             return;
@@ -154,9 +155,9 @@ impl Ring {
         }
     }
 
-    /// Watches who holds the others up, and has them go on without it if that lasts. What is received
-    /// and what is stored are watched apart: on a busy ring somebody always lacks a packet for a moment,
-    /// and that must not hide a disk that stands still.
+    /// Tracks the member that holds the ring back, and expels it if it stays stuck. Receiving and
+    /// storing are tracked separately: on a busy ring some member always lacks a packet briefly,
+    /// and that must not mask a stalled disk.
     fn watch(&mut self, now: Time, marks: [Mark; 2], out: &mut Vec<Output>) {
         let me = self.config.me;
         let mut expelled = None;
@@ -179,7 +180,7 @@ impl Ring {
         }
     }
 
-    /// Tells nodes of other rings, and new ones, that this ring is there.
+    /// Announces this ring to new nodes and to nodes of other rings.
     pub(crate) fn present(&mut self, now: Time, out: &mut Vec<Output>) {
         if matches!(self.state, State::Operational) {
             let datagram = Message::Presence(self.circle.id).encode();

@@ -1,12 +1,12 @@
-//! Puts messages into packets, many small ones into one and a large one into many, and takes them out
-//! again.
+//! Packs small messages into one packet, fragments large messages over several packets, and
+//! reassembles them.
 //!
 //! ```text
 //! | length 29 bits, 3 flags | bytes | length, flags | bytes | ...
 //! ```
-//! The parts of a large message stand in consecutive packets of its sender, with nothing between. A
-//! message that was begun in one ring is sent as a whole in the next one, and nobody takes its first
-//! parts from the old one.
+//! The fragments of a large message are in consecutive packets of its sender, with no other message
+//! from that sender in between. A message that was partly sent in one ring is resent in full in the
+//! next, and receivers discard the fragments from the old ring.
 
 #[cfg(test)]
 mod tests;
@@ -18,10 +18,10 @@ use std::collections::{BTreeMap, VecDeque};
 /// When a message may be delivered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Guarantee {
-    /// As soon as all before it in the order are.
+    /// As soon as all earlier messages in the order have been delivered.
     Agreed,
-    /// When all members of the ring have it, too: on the disk, if they store messages. Then no crash
-    /// can leave it with some of them only. Later messages wait behind it.
+    /// Only when, in addition, all members of the ring have it (on disk, if they store messages).
+    /// No crash can then leave it on only some of them. Later messages wait for it.
     Safe,
 }
 
@@ -29,7 +29,7 @@ pub enum Guarantee {
 #[derive(Clone, Debug, Default, Hash)]
 pub(crate) struct Sending {
     queue: VecDeque<(Bytes, Guarantee)>,
-    /// How much of the first one is sent.
+    /// The number of bytes of the first message that have been sent.
     offset: usize,
     bytes: u64,
 }
@@ -40,7 +40,7 @@ impl Sending {
         self.queue.push_back((message, guarantee));
     }
 
-    /// How many bytes wait.
+    /// The number of bytes waiting to be sent.
     pub(crate) fn backlog(&self) -> u64 {
         self.bytes
     }
@@ -49,14 +49,14 @@ impl Sending {
         self.queue.is_empty()
     }
 
-    /// Appends as much to a datagram as it may have.
+    /// Appends as much queued data to a datagram as fits.
     pub(crate) fn fill(&mut self, out: &mut Vec<u8>, size_max: usize) {
         let begin = out.len();
         while let Some((message, guarantee)) = self.queue.front() {
             let is_full = out.len() + RECORD_HEADER > size_max;
             let room = size_max.saturating_sub(out.len() + RECORD_HEADER);
             let rest = message.len() - self.offset;
-            // A message that fits into the next packet is not cut for a few bytes of this one.
+            // Do not fragment a message just to fill the last few bytes of this packet.
             if out.len() > begin && (is_full || rest > room && room < PART_MIN) {
                 return;
             }
@@ -79,23 +79,23 @@ impl Sending {
         }
     }
 
-    /// A new ring has begun: a message whose parts are in the old one is sent anew.
+    /// Starts over in a new ring: a partly sent message is resent in full.
     pub(crate) fn start_over(&mut self) {
         self.bytes += std::mem::take(&mut self.offset) as u64;
     }
 }
 
-/// Messages of which some parts have come, by their senders.
+/// Partly received messages, by sender.
 #[derive(Clone, Debug, Default, Hash)]
 pub(crate) struct Assembly {
     parts: BTreeMap<NodeId, Vec<u8>>,
 }
 
 impl Assembly {
-    /// Takes the messages out of a packet, in their order.
+    /// Unpacks the messages in a packet, in order.
     ///
     /// # Errors
-    /// If the rest of it is no message.
+    /// If the rest of the packet is malformed.
     pub(crate) fn take(
         &mut self,
         sender: NodeId,
@@ -118,7 +118,7 @@ impl Assembly {
             if header & CONTINUED == 0 {
                 self.parts.insert(sender, Vec::new());
             }
-            // Without its beginning, it is a rest from another ring.
+            // A fragment without its beginning is left over from another ring.
             let Some(parts) = self.parts.get_mut(&sender) else { continue };
             parts.extend_from_slice(&part);
             if parts.len() > size_max {
@@ -134,18 +134,18 @@ impl Assembly {
         Ok(())
     }
 
-    /// A new ring has begun: what is not whole comes anew.
+    /// Starts over in a new ring: incomplete messages are discarded, because they will be resent.
     pub(crate) fn start_over(&mut self) {
         self.parts.clear();
     }
 }
 
-/// In bytes.
+/// The size of the header of each message or fragment, in bytes.
 pub(crate) const RECORD_HEADER: usize = 4;
-/// The smallest part that is worth a header of its own, in bytes.
+/// The smallest fragment that is worth its own header, in bytes.
 const PART_MIN: usize = 256;
-/// More parts follow.
+/// More fragments follow.
 const CONTINUES: u32 = 1 << 31;
-/// It is not the first part.
+/// This is not the first fragment.
 const CONTINUED: u32 = 1 << 30;
 const SAFE: u32 = 1 << 29;

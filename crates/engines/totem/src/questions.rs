@@ -1,19 +1,19 @@
-//! Questions of the host whether the ring is whole. The token answers them when it has gone round
-//! since.
+//! The host's requests to confirm that the ring is intact. A request is confirmed after a full
+//! rotation of the token.
 
 use std::collections::VecDeque;
 
-/// Questions that are not answered, oldest first.
+/// The pending confirmation requests, oldest first.
 #[derive(Clone, Debug, Default, Hash)]
 pub(crate) struct Questions(VecDeque<Question>);
 
 #[derive(Clone, Debug, Hash)]
 struct Question {
-    /// The host's number for it.
+    /// The host's id for the request.
     number: u64,
-    /// The last packet of the ring when the token was here first.
+    /// The ring's last packet at the token's first visit after the request.
     last: Option<u64>,
-    /// Whether the token has gone round since then.
+    /// Whether the token has made a full rotation since then.
     went_round: bool,
 }
 
@@ -22,7 +22,8 @@ impl Questions {
         self.0.push_back(Question { number, last: None, went_round: false });
     }
 
-    /// The token is here, with the last packet of the ring. `is_back` says whether it has gone round.
+    /// Records a visit of the token. `seq` is the ring's last packet, and `is_back` says whether
+    /// the token has made a full rotation.
     pub(crate) fn visited(&mut self, is_back: bool, seq: u64) {
         for question in &mut self.0 {
             question.went_round |= is_back && question.last.is_some();
@@ -30,12 +31,13 @@ impl Questions {
         }
     }
 
-    /// Whether the token has to come here for some.
+    /// Whether any request still needs a visit of the token.
     pub(crate) fn need_token(&self) -> bool {
         self.0.back().is_some_and(|question| !question.went_round)
     }
 
-    /// Takes the next one whose answer is known: everything that was sent before it is safe, too.
+    /// Removes the next confirmed request: the token has rotated, and all packets sent before the
+    /// request are safe.
     pub(crate) fn answered(&mut self, safe: u64) -> Option<u64> {
         let is_known = |question: &mut Question| {
             question.went_round && question.last.is_some_and(|last| last <= safe)

@@ -1,19 +1,22 @@
-//! Recovery: the members of a new ring that come from the same old one bring each other to the same
-//! state, before anybody delivers a message of the new one.
+//! Recovery: members of a new ring that were in the same old ring reach the same state, before any
+//! of them delivers a message of the new ring.
 //!
-//! The commit token has told what each has. Of the packets that all lack nobody sends any; of the
-//! others, the member that has the most without a gap sends those that some lack, and everybody sends
-//! what it has behind the first gap. They travel as packets of the new ring, so its token makes sure
-//! that all get them.
+//! The commit token lists the packets that each member has. The member with the longest gap-free
+//! sequence retransmits the part of it that other members lack, and every member retransmits the
+//! packets that it has after the first gap. Packets that all members lack cannot be recovered. The
+//! old packets are wrapped in packets of the new ring, so the new token ensures that all members
+//! receive them.
 //!
-//! # Behind a gap
-//! A packet that no member has left was sent by a node that is gone. What others have sent after it may
-//! depend on it, and is dropped. What the members themselves have sent does not: none of them has ever
-//! delivered it. So those messages are delivered, after the transitional configuration.
+//! # After a gap
+//! A packet that no remaining member has was sent by a node that has left. Later packets from
+//! departed nodes may depend on it, and are dropped. Later packets from the remaining members
+//! cannot depend on it, because none of them ever delivered it. Those messages are delivered after
+//! the transitional configuration.
 //!
-//! A ring may break when some members have installed it, and others not yet. Then the former have
-//! delivered messages behind the gap of members that may not be in the next ring. The latter note
-//! whose these are ([`Ring::obliged`]) as soon as they have everything, and deliver them, too.
+//! A ring may break after some members have installed it but before others have. The former have
+//! then delivered messages after the gap from senders that may not be in the next ring. The latter
+//! record those senders ([`Ring::obliged`]) as soon as they have all packets, and deliver their
+//! messages too.
 //!
 //! Source: Amir et al., 1995, section 6.
 
@@ -30,23 +33,23 @@ use std::collections::{BTreeSet, VecDeque};
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct Recovery {
     pub(crate) circle: Circle,
-    /// The members that come from the same old ring as this one.
+    /// The members that were in the same old ring as this one.
     together: Vec<NodeId>,
-    /// Whose messages are delivered behind a gap.
+    /// The senders whose messages are delivered even after a gap.
     obliged: BTreeSet<NodeId>,
     /// All members of the old ring have stored its packets up to here.
     safe: u64,
     /// Packets of the old ring that others may lack.
     rest: Rest,
-    /// The hop that has brought the commit token here.
+    /// The hop number with which the commit token arrived.
     pub(crate) hop: u64,
-    /// Whether the token was here.
+    /// Whether the regular token has visited this member.
     pub(crate) has_token: bool,
-    /// Whether the token says that this member has nothing more to send.
+    /// Whether this member has recorded on the token that it has nothing more to retransmit.
     has_told: bool,
-    /// The last packet with older ones, once nobody has more of them.
+    /// The last packet that wraps an old one, once all members have finished retransmitting.
     end: Option<u64>,
-    /// Whether all had everything when the token was here last.
+    /// Whether all members had all packets at the token's previous visit.
     was_whole: bool,
 }
 
@@ -84,7 +87,7 @@ impl Recovery {
         let bearer = pasts.iter().find(|(_, past)| past.aru == top).map(|(node, _)| *node);
         let mut obliged: BTreeSet<NodeId> = together.iter().copied().collect();
         pasts.iter().for_each(|(_, past)| obliged.extend(&past.obliged));
-        // Nobody lacks what was released, whatever the others say.
+        // All members have the packets that were released, whatever they report.
         let first = if bearer == Some(me) { low } else { top }.max(old.store.released());
         let alone = pasts.len() < 2;
         let rest = (first + 1..=old.store.high()).filter(|_| !alone);
@@ -103,7 +106,7 @@ impl Recovery {
         }
     }
 
-    /// Takes a packet of the new ring, and out of it one of the old ring.
+    /// Stores a packet of the new ring, and unwraps the old ring's packet from it.
     pub(crate) fn packet(&mut self, packet: Packet, old: &mut Circle) {
         let inner = (packet.kind == Kind::Recovered).then(|| packet.body());
         if self.circle.store.insert(packet)
@@ -117,7 +120,7 @@ impl Recovery {
         self.skip_recovered();
     }
 
-    /// Packets that bring older ones have no messages for the new ring.
+    /// Skips packets that wrap old ones, because they hold no messages for the new ring.
     fn skip_recovered(&mut self) {
         let Circle { store, delivered, .. } = &mut self.circle;
         while store.get(*delivered + 1).is_some_and(|packet| packet.kind == Kind::Recovered) {
@@ -127,7 +130,7 @@ impl Recovery {
 }
 
 impl Ring {
-    /// The token of the new ring is here.
+    /// Handles the token of the new ring.
     pub(crate) fn recover(&mut self, now: Time, mut token: Token, out: &mut Vec<Output>) {
         let State::Recovery(recovery) = &mut self.state else { return };
         let (me, limits) = (self.config.me, &self.config.limits);
@@ -141,7 +144,7 @@ impl Ring {
         }
         let mut is_whole = false;
         if token.recovering == 0 {
-            // Nobody sends new messages before all members have seen this.
+            // No member sends new messages until all members have seen this.
             let end = *recovery.end.get_or_insert(token.seq);
             if recovery.circle.store.aru() >= end {
                 self.obliged.clone_from(&recovery.obliged);
@@ -162,7 +165,7 @@ impl Ring {
         self.pass(now, next, Message::Token(token).encode(), out);
     }
 
-    /// All members have everything, and know it: the ring begins.
+    /// Installs the ring, once all members have all packets and know it.
     fn install(&mut self, now: Time, token: Token, out: &mut Vec<Output>) {
         let State::Recovery(recovery) = std::mem::replace(&mut self.state, State::Operational)
         else {
@@ -170,7 +173,7 @@ impl Ring {
         };
         self.deliver(out);
         if !self.circle.members.is_empty() {
-            // What is here bounds what another member may say.
+            // Cap the other members' claims at the packets that were delivered here.
             let seq = recovery.safe.min(self.circle.delivered).max(self.safe);
             out.push(Output::Safe { seq });
             out.push(Output::Transitional { members: recovery.together });

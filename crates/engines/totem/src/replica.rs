@@ -1,27 +1,29 @@
-//! A replica: a durable log on a ring, and so an engine of a coordination service.
+//! A replica: a durable, replicated log on top of a ring, which serves as the engine of a
+//! coordination service.
 //!
-//! A ring by itself forgets what it has delivered, and each part of a broken one goes on. Here every
-//! member writes what the ring delivers to its disk, and an entry is decided when all members of the
-//! ring have it there. Only a ring with a quorum of the voters decides anything.
+//! A ring by itself does not keep delivered messages, and every partition of a broken ring
+//! continues on its own. A replica writes the delivered entries to disk, and an entry is committed
+//! when all members of the ring have it on disk. Only a ring that contains a quorum of the voters
+//! can commit.
 //!
-//! Whenever a ring begins, its members first come to one history:
+//! Whenever a new ring is installed, its members first agree on one history:
 //!
 //! ```text
 //! all       Report: the last epoch whose history I have, and the ends of my log
-//!           the best log is that of the latest epoch, and of these the longest
-//! its owner Fill: what the others lack        (a member that lacks too much fetches the state)
-//! all       Ready: it is on my disk, and so is the number of the new epoch
+//!           the best log is the longest among those of the latest epoch
+//! its owner Fill: the entries that the others lack  (a member far behind fetches a snapshot)
+//! all       Ready: the history and the number of the new epoch are on my disk
 //!           when all are ready, the epoch has begun, and every member may propose
 //! ```
-//! So no decided entry is lost: it was on the disks of all members of its ring, and so of a quorum. Any
-//! quorum has one of them, and no member with a later epoch lacks it. Each member proposes for its own
-//! clients: there is no leader that writes go to.
+//! No committed entry is lost: it was on the disks of all members of its ring, which were a quorum.
+//! Every later quorum includes one of those members, and no member with a later epoch lacks the
+//! entry. Each member proposes for its own clients, so writes are not forwarded to a leader.
 //!
-//! What was proposed before an epoch and is not in its history never comes. So the service may propose
-//! it again without a doubt, and a change of the ring is no more than a pause for its clients.
+//! An item that was proposed before an epoch and is not in its history will never be delivered. The
+//! service can therefore safely propose it again, and clients see a ring change only as a pause.
 //!
-//! Sources: Amir, Tutu, "From Total Order to Database Replication", 2002; and for the order of what
-//! becomes durable, the defects of ZooKeeper that `docs/protocols/totem.md` names.
+//! Sources: Amir, Tutu, "From Total Order to Database Replication", 2002; and, for the order of
+//! durable writes, known ZooKeeper bugs. `docs/protocols/totem.md` lists that order.
 
 mod admission;
 mod announcements;
@@ -72,7 +74,7 @@ use std::time::Duration;
 use trace::Ensemble;
 use transport::Udp;
 
-/// The engine of one member: see the top of this file.
+/// The Totem engine of one member. See the [module documentation](self).
 #[derive(Clone, Debug)]
 pub struct Replica {
     config: Config,
@@ -87,71 +89,73 @@ pub struct Replica {
     udp: Udp,
     rng: Rng,
     timers: Timers<Timer>,
-    /// The last epoch whose history this member has, on its disk.
+    /// The last epoch whose history this member has on disk.
     epoch: u64,
     history: u64,
-    /// Whether this member counts for no quorum; see [`replication::Admission`].
+    /// Whether this member is excluded from quorums. See [`replication::Admission`].
     is_lost: bool,
     /// The search for a quorum, for the trace.
     search: Option<Search>,
     phase: Phase,
     /// The ring whose messages are being handled. [`Ring::id`] may be a later one by then.
     here: (RingId, Vec<NodeId>),
-    /// Whether that ring has stopped in an epoch, and no other one has begun.
+    /// Whether that ring broke during an epoch, and no new ring has been installed yet.
     is_without_ring: bool,
-    /// How often the members of this ring have begun to report.
+    /// The current round of reports in this ring.
     round: u16,
-    /// What the ring has delivered, and the disk and the others do not have yet.
+    /// The delivered packets that are not yet durable, locally or on the other members.
     placing: Placing,
-    /// What this member has proposed in the last epoch, and has not in its log, with the service's mark
-    /// of the first item of each entry.
+    /// This member's proposals from the last epoch that are not in its log yet, each batch with the
+    /// service's tag of its first item.
     proposed: VecDeque<(Context, Items)>,
     reads: Reads,
     fetching: Option<Fetching>,
-    /// The last members that are known to be decided, with a place in the log where they are in force.
+    /// The last configuration known to be committed, with a log index at which it is in effect.
     members: (u64, Arc<replication::Configuration>),
-    /// Those that may be in the ring, and with this member, who may be none of them.
+    /// The nodes that may form a ring with this member. This member itself need not be among them.
     around: Arc<replication::Configuration>,
     /// Whether `around` was set since its members were last dialled.
     is_around_new: bool,
     allowed: BTreeSet<NodeId>,
-    /// The members as this one has told them to the others.
+    /// The configuration that this member last sent to the others.
     own_told: Option<Arc<replication::Configuration>>,
-    /// The members as others have them, with the place of the last ones that they know to be decided.
+    /// The configuration that each other member has sent, with the index of the last one that it
+    /// knows to be committed.
     added: BTreeMap<NodeId, (u64, Arc<replication::Configuration>)>,
-    /// The last members that the service has named, and up to where it has applied the order.
+    /// The last configuration that the service has requested. `applied` is the position up to which
+    /// the service has applied the order.
     wanted: Option<replication::Configuration>,
     applied: Zxid,
-    /// The configuration behind which this member has proposed the next one.
+    /// The index of the configuration for which this member has already proposed a successor.
     has_proposed_members: Option<u64>,
-    /// Ring numbers that are on their way to the disk.
+    /// Ring numbers that are being written to disk.
     reserving: VecDeque<(Lsn, u64)>,
     is_silent: bool,
     view: View,
-    /// Empty between two inputs; its memory is used again.
+    /// A reusable buffer for the ring's outputs. It is empty between inputs.
     told: Vec<contract::Output>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Timer {
-    /// The port could not be opened, and is tried again.
+    /// Retry opening the port.
     Listen,
-    /// The first voter is told which sessions live.
+    /// Report the active sessions to the first voter.
     Heartbeat,
-    /// Without a ring or an epoch for so long, the service is told that there is no quorum.
+    /// Report to the service that there is no quorum, after too long without a ring or an epoch.
     Patience,
-    /// A state that this member needs does not come.
+    /// Retry or abandon a snapshot fetch that makes no progress.
     Fetch,
-    /// The offer of UDP is repeated.
+    /// Repeat the UDP offer.
     Offer,
 }
 
 impl Replica {
-    /// Starts a member from what is on its disk. Members are dialled at `addresses` where these name
-    /// them, and else where the log says.
+    /// Starts a member from its durable state. Members listed in `addresses` are dialled there; the
+    /// others are dialled at the addresses in the log.
     ///
     /// # Errors
-    /// If the log has a gap, or something in it cannot be read.
+    /// If the log has a gap or an unreadable entry.
     pub fn recover(
         config: Config,
         durable: Durable,
@@ -165,11 +169,12 @@ impl Replica {
         Replica::start(config, (durable, admission, Persisted::default()), addresses, rng, now, out)
     }
 
-    /// As [`Replica::recover`], for a host that gives back every register of the journal. The
-    /// ensemble then has an identity, and a member with an empty disk counts only if that is safe.
+    /// Like [`Replica::recover`], for a host that restores every register of the journal. The
+    /// ensemble then has an identity, and a member with an empty disk counts toward quorums only if
+    /// that is safe.
     ///
     /// # Errors
-    /// As for [`Replica::recover`].
+    /// See [`Replica::recover`].
     pub fn open(
         config: Config,
         log: broadcast::Log,
@@ -203,7 +208,8 @@ impl Replica {
         links.addresses = addresses;
         let (reserved, epoch) = (ring.cast_unsigned(), epoch.cast_unsigned());
         let mut told = Vec::new();
-        // In force there, whichever entry has brought them: so the one that knows most is heard.
+        // Use the commit index, not the configuration's own, so that the most up-to-date member
+        // wins.
         let decided = log.committed();
         let members = (decided, Arc::clone(log.configuration_at(decided)));
         let ring = Ring::start(config.of_ring(log.configuration().1), reserved, now, &mut told);
@@ -252,20 +258,20 @@ impl Replica {
         Ok(replica)
     }
 
-    /// Dials all members where the log says from now on.
+    /// From now on, dials all members at the addresses in the log.
     pub fn follow_addresses_of_log(&mut self) {
         self.links.addresses.clear();
     }
 
     fn say(&mut self, view: View, out: &mut Vec<Output>) {
-        // Each epoch begins with a view of its own, even if it looks like the last one.
+        // Each epoch starts with its own view, even if it equals the previous one.
         if self.view != view || matches!(view, View::Primary { .. }) {
             self.view = view;
             out.push(Output::View(view));
         }
     }
 
-    /// Says something to all members of the ring, in its order.
+    /// Broadcasts a message to all members of the ring, in total order.
     fn tell_all(&mut self, now: Time, said: &Said) {
         self.submit(now, said.encode());
     }
@@ -275,7 +281,7 @@ impl Replica {
         self.ring.handle(now, input, &mut self.told);
     }
 
-    /// Does what the ring says, and what follows from that, until it has nothing more to say.
+    /// Performs the ring's outputs, and any that result from them, until none are left.
     fn settle(&mut self, now: Time, out: &mut Vec<Output>) {
         self.perform_told(now, out);
         if self.journal.lsn > self.journal.durable {
@@ -326,7 +332,7 @@ impl Replica {
         }
     }
 
-    /// Tells the ring what of it is on the disk.
+    /// Reports to the ring which of its packets are durable.
     fn tell_stored(&mut self, now: Time) {
         if let Some(seq) = self.placing.stored(self.journal.durable) {
             let ring = self.here.0;
@@ -411,7 +417,7 @@ impl Machine for Replica {
                 self.state_installed(link, rest, now, out);
             }
             Input::SnapshotRefused { link, reason } => self.state_refused(link, reason, now, out),
-            // Nobody leads whom others would write to, and no state goes back.
+            // There is no leader to forward writes to, and the state is never rolled back.
             Input::Forward { .. }
             | Input::Answer { .. }
             | Input::TransferRequested { .. }
@@ -444,5 +450,5 @@ fn note(event: &Event, out: &mut Vec<Output>) {
     }
 }
 
-/// How long to wait before a port is tried again.
+/// The delay before retrying a port that could not be opened.
 const LISTEN_RETRY: Duration = Duration::from_secs(1);

@@ -1,13 +1,14 @@
-//! Where the token rests while nobody needs it, and how it is got from there.
+//! Token holding: where the token rests while no member needs it, and how a member gets it from
+//! there.
 //!
-//! It rests with the member that was the last to send, because that one is the likeliest to send
-//! next. A member that alone has something to send goes on sending without passing the token on, and
-//! its packets say so. What the others have stored they tell it directly, and it tells them up to where
-//! all have. So a lone message costs as little as under a leader, wherever its client is.
+//! The token rests with the last sender, which is the most likely to send next. A sole sender keeps
+//! sending without passing the token on, and marks its packets accordingly. The other members
+//! report their stored marks directly to it, and it sends the safe mark back. A lone message
+//! therefore costs no more than with a leader, whichever member its client uses.
 //!
-//! Whoever else has something to send asks for the token, unless it is on its way: it passes all other
-//! members before it can rest with the last sender. If that goes wrong because a datagram is lost, the
-//! token comes after [`Timing::hold`](crate::Timing).
+//! Any other member that has something to send requests the token, unless the token is already on
+//! its way: it passes all other members before it can rest with the last sender. If a lost datagram
+//! defeats this, the token arrives after [`Timing::hold`](crate::Timing).
 
 use crate::circle::Visit;
 use crate::contract::Output;
@@ -15,35 +16,35 @@ use crate::message::{Kind, Message, Packet, Token};
 use crate::ring::{Ring, Timer};
 use base::{NodeId, Time};
 
-/// What a member knows of a token that rests.
+/// A member's knowledge of the resting token.
 #[derive(Clone, Debug, Default, Hash)]
 pub(crate) struct Resting {
-    /// The member with which the token rests, or will before it comes here.
+    /// The member that holds the token, or will hold it before it reaches this member.
     keeper: Option<NodeId>,
-    /// Whether that one sends without passing the token on.
+    /// Whether that member is sending without passing the token on.
     is_lone: bool,
-    /// Whether it was asked for the token.
+    /// Whether this member has requested the token from it.
     has_asked: bool,
-    /// Whether another member has asked this one.
+    /// Whether another member has requested the token from this member.
     is_wanted: bool,
-    /// The token rests here no longer than that.
+    /// The latest time until which this member holds the token.
     until: Option<Time>,
 }
 
 impl Resting {
-    /// A new packet has come.
+    /// Records a new packet.
     pub(crate) fn heard(&mut self, packet: &Packet) {
         self.is_lone = packet.kind == Kind::Lone;
         self.keeper = Some(packet.sender).filter(|_| self.is_lone);
     }
 
-    /// The token is here. Returns whether another member has asked for it.
+    /// Records a visit of the token. Returns whether another member has requested it.
     pub(crate) fn ends(&mut self) -> bool {
         self.has_asked = false;
         std::mem::take(&mut self.is_wanted)
     }
 
-    /// The token goes on to other members.
+    /// Records that the token is being passed on.
     fn passes(&mut self, me: NodeId, token: &Token) {
         self.keeper = Some(token.speaker).filter(|speaker| *speaker != me);
         (self.is_lone, self.until) = (false, None);
@@ -51,8 +52,8 @@ impl Resting {
 }
 
 impl Ring {
-    /// Whether this member alone has sent anything lately, and nothing waits at others. Only those
-    /// who say what they have stored let it know how far they are.
+    /// Whether this member is the only recent sender, and no other member has a backlog. This
+    /// requires members that store messages, because only they report their progress directly.
     pub(crate) fn is_lone(&self, token: &Token) -> bool {
         self.config.stores
             && token.speaker == self.config.me
@@ -63,9 +64,10 @@ impl Ring {
             && !self.questions.need_token()
     }
 
-    /// Whether the token rests here, after a visit. `is_lone` says that this member has just sent alone.
+    /// Whether this member holds the token after a visit. `is_lone` means that it has just sent as
+    /// the sole sender.
     pub(crate) fn rests(&self, token: &Token, visit: &Visit, is_lone: bool) -> bool {
-        // Those who do not say what they have stored learn from the token alone what is safe.
+        // Members that do not report stored marks learn what is safe only from the token.
         let is_told = self.config.stores || visit.is_told;
         token.speaker == self.config.me
             && self.sending.is_empty()
@@ -99,7 +101,7 @@ impl Ring {
         self.pass(now, next, Message::Token(token).encode(), out);
     }
 
-    /// The token was here long enough, or another member asks for it.
+    /// Releases the token, because the hold time has expired or another member has requested it.
     pub(crate) fn release(&mut self, now: Time, out: &mut Vec<Output>) {
         self.rest.is_wanted = true;
         self.go_on(now, out);
@@ -112,7 +114,8 @@ impl Ring {
         }
     }
 
-    /// This member needs the token. If it may rest elsewhere, its keeper is asked for it.
+    /// Obtains the token for this member. If another member may be holding it, requests it from
+    /// that member.
     pub(crate) fn wake(&mut self, now: Time, out: &mut Vec<Output>) {
         if !self.is_operational() {
             return;
@@ -128,7 +131,8 @@ impl Ring {
         }
     }
 
-    /// More is on the disk. The others need not wait for the token to learn that.
+    /// Reports newly stored packets directly, so that the other members need not wait for the
+    /// token.
     pub(crate) fn stored(&mut self, out: &mut Vec<Output>) {
         let upto = self.circle.stored();
         if self.is_operational() && self.held.is_none() && upto > self.told {
@@ -142,11 +146,11 @@ impl Ring {
         self.more_is_safe(out);
     }
 
-    /// Tells the host if all members have stored more, as far as that is known now. If the token rests
-    /// here, the others have told only this member.
+    /// Reports to the host if the safe mark has advanced. A token holder also broadcasts the mark,
+    /// because the other members have reported only to the holder.
     pub(crate) fn more_is_safe(&mut self, out: &mut Vec<Output>) {
         if !self.is_operational() {
-            return; // the installed ring is broken, and there may have been none yet
+            return; // the installed ring is broken, or none exists yet
         }
         let safe = self.circle.safe(self.config.me);
         if safe <= self.safe {

@@ -1,4 +1,4 @@
-//! A member of a ring: what it does with each input. Each state has a module of its own.
+//! The state machine of a ring member, and its input handling. Each state has its own module.
 //!
 //! ```text
 //!              all agree                 the token of the new ring     all have the same
@@ -31,40 +31,42 @@ pub struct Ring {
     pub(crate) state: State,
     /// The last ring that was installed. Its packets are needed until the next one is.
     pub(crate) circle: Circle,
-    /// Whose messages behind a gap somebody may have delivered already: see `recovery`.
+    /// The senders whose messages after a gap some member may already have delivered. See
+    /// `recovery`.
     pub(crate) obliged: BTreeSet<NodeId>,
     /// All members of the installed ring have stored all packets up to here.
     pub(crate) safe: u64,
-    /// This member has told the others that it has stored all up to here.
+    /// The stored mark that this member last sent to the others.
     pub(crate) told: u64,
     pub(crate) sending: Sending,
     pub(crate) assembly: Assembly,
-    /// The largest ring number that this member has heard of.
+    /// The largest ring number that this member has seen.
     pub(crate) highest: u64,
-    /// Ring numbers up to here are on the disk.
+    /// Ring numbers up to here are durably reserved.
     pub(crate) reserved: u64,
-    /// Up to where they will be.
+    /// Ring numbers up to here are reserved or being reserved.
     pub(crate) reserving: u64,
-    /// The only nodes that may be in a ring with this one, if the host has said so.
+    /// The only nodes that may be in a ring with this one, if the host has set a restriction.
     allowed: Option<BTreeSet<NodeId>>,
-    /// Members that are not let in before a time.
+    /// The nodes that are temporarily banned.
     pub(crate) expelled: BTreeMap<NodeId, Ban>,
-    /// How often each node was put off since it was in a ring with this one.
+    /// How often each node has been banned for not agreeing since it was last in a ring with this
+    /// one.
     pub(crate) put_off: BTreeMap<NodeId, u32>,
     /// See [`Input::Vital`].
     pub(crate) vital: BTreeSet<NodeId>,
-    /// The token, while it rests here.
+    /// The token, while this member holds it.
     pub(crate) held: Option<Token>,
-    /// The token that was sent last, for a successor that has not got it.
+    /// The last token sent, and its recipient, for retransmission.
     pub(crate) copy: Option<(NodeId, Bytes)>,
-    /// The member that holds the others up, since when, and how far it is: by what it has received, and
-    /// by what it has stored.
+    /// The member that holds the ring back, since when, and at which packet. The first element
+    /// tracks received packets, the second stored packets.
     pub(crate) stuck: [Option<(NodeId, Time, u64)>; 2],
     pub(crate) questions: Questions,
     pub(crate) rest: Resting,
-    /// When this member has passed the token on.
+    /// When this member last passed the token on.
     pub(crate) passed: Time,
-    /// Before this time joins are not heard: they have waited while this process stood still.
+    /// Joins are ignored until this time, because they were queued while this process was paused.
     deaf_until: Time,
     has_left: bool,
     pub(crate) figures: Figures,
@@ -72,18 +74,18 @@ pub struct Ring {
 
 #[derive(Clone, Debug, Hash)]
 pub(crate) enum State {
-    /// Looking for others.
+    /// The nodes are agreeing on the members of the next ring.
     Gather(Gather),
-    /// All have agreed, and the commit token goes round.
+    /// All members have agreed, and the commit token is circulating.
     Commit(Forming),
-    /// The members bring each other to the same state.
+    /// The members are exchanging the missing packets of their old rings.
     Recovery(Box<Recovery>),
     /// The ring is installed, and delivers messages.
     Operational,
 }
 
 impl State {
-    /// Those who are in the ring, or are to be in the next one.
+    /// The members of the current ring, or the candidates for the next one.
     pub(crate) fn members(&self, installed: &Circle) -> BTreeSet<NodeId> {
         match self {
             State::Operational => installed.members.iter().copied().collect(),
@@ -106,7 +108,7 @@ pub(crate) enum Timer {
 }
 
 impl Ring {
-    /// Starts a member. `reserved` is the number that [`Output::Reserve`] has written last, and 0 on a
+    /// Starts a member. `reserved` is the last number persisted for [`Output::Reserve`], or 0 on a
     /// new disk.
     #[must_use]
     pub fn start(config: Config, reserved: u64, now: Time, out: &mut Vec<Output>) -> Ring {
@@ -120,7 +122,7 @@ impl Ring {
             told: 0,
             sending: Sending::default(),
             assembly: Assembly::default(),
-            // What the last run has reserved, it may have used.
+            // The previous run may have used any number that it reserved.
             highest: reserved,
             reserved,
             reserving: reserved,
@@ -144,7 +146,7 @@ impl Ring {
         ring
     }
 
-    /// The installed ring; that with number 0 if there was none yet.
+    /// The id of the installed ring. Its number is 0 if no ring has been installed yet.
     #[must_use]
     pub fn id(&self) -> RingId {
         self.circle.id
@@ -156,8 +158,8 @@ impl Ring {
         &self.circle.members
     }
 
-    /// Those whom [`Output::Cast`] is for: the members of the installed ring, or of the one that is to take
-    /// its place.
+    /// The recipients of [`Output::Cast`]: the members of the installed ring or, during recovery,
+    /// of the new ring.
     #[must_use]
     pub fn audience(&self) -> &[NodeId] {
         match &self.state {
@@ -166,25 +168,25 @@ impl Ring {
         }
     }
 
-    /// Whether the installed ring works.
+    /// Whether the installed ring is operational.
     #[must_use]
     pub fn is_operational(&self) -> bool {
         matches!(self.state, State::Operational)
     }
 
-    /// What has happened so far.
+    /// The ring's metrics.
     #[must_use]
     pub fn figures(&self) -> &Figures {
         &self.figures
     }
 
-    /// How many bytes wait for the token.
+    /// The number of bytes waiting for the token.
     #[must_use]
     pub fn backlog(&self) -> u64 {
         self.sending.backlog()
     }
 
-    /// Has ring numbers reserved ahead of need: a new ring must not wait for a disk.
+    /// Reserves ring numbers in advance, so that a new ring does not wait for the disk.
     pub(crate) fn reserve(&mut self, out: &mut Vec<Output>) {
         if self.highest + RESERVE / 2 > self.reserving {
             self.reserving = self.highest + RESERVE;
@@ -192,7 +194,7 @@ impl Ring {
         }
     }
 
-    /// Causes a harmless write, by which the host can time its disk.
+    /// Causes a harmless write, with which the host can measure its disk's latency.
     pub(crate) fn reserve_one_more(&mut self, out: &mut Vec<Output>) {
         self.reserving += 1;
         out.push(Output::Reserve { number: self.reserving });
@@ -251,8 +253,8 @@ impl Ring {
         }
     }
 
-    /// Packets and tokens of other rings say nothing: they may have been on their way for long. The
-    /// representatives tell of their rings.
+    /// Handles a packet. Packets and tokens of other rings are ignored, because they may be long
+    /// delayed. Rings discover each other through their representatives' announcements.
     fn packet(&mut self, from: NodeId, packet: Packet, out: &mut Vec<Output>) {
         let Some(circle) = self.circle_of(packet.ring) else { return };
         if circle.members.binary_search(&packet.sender).is_err() {
@@ -265,7 +267,7 @@ impl Ring {
                 let why = "it sends without the token, which is here";
                 return out.push(Output::Event(Event::Refused { from, why }));
             }
-            self.timers.clear(Timer::Retransmit); // whoever sends has got the token
+            self.timers.clear(Timer::Retransmit); // a new packet proves the token arrived
             if is_last {
                 self.rest.heard(&packet);
             }
@@ -292,7 +294,7 @@ impl Ring {
         }
     }
 
-    /// The ring that this member uses or is about to install, if it has this name.
+    /// The ring with this id, if this member is using it or about to install it.
     fn circle_of(&mut self, id: RingId) -> Option<&mut Circle> {
         let circle = match &mut self.state {
             State::Operational => &mut self.circle,
@@ -302,10 +304,10 @@ impl Ring {
         (circle.id == id).then_some(circle)
     }
 
-    /// Another ring is there, so the two can become one.
+    /// Handles the announcement of another ring by starting a merge.
     fn present_elsewhere(&mut self, now: Time, from: NodeId, ring: RingId, out: &mut Vec<Output>) {
         let (mut nodes, failed) = match &self.state {
-            // A member of this ring may have said it before it has come.
+            // A member of this ring may have sent the announcement before it joined.
             State::Operational if ring <= self.circle.id && self.has_member(from) => return,
             State::Operational => (self.circle.members.iter().copied().collect(), BTreeSet::new()),
             State::Gather(gather) => (gather.nodes.clone(), gather.failed.clone()),
@@ -330,14 +332,14 @@ impl Ring {
         self.circle.members.binary_search(&node).is_ok()
     }
 
-    /// The process of another node has ended.
+    /// Handles the exit of another node's process.
     fn closed(&mut self, now: Time, node: NodeId, out: &mut Vec<Output>) {
         let nodes = self.state.members(&self.circle);
         let mut failed = match &self.state {
             State::Gather(gather) => gather.failed.clone(),
             State::Commit(_) | State::Recovery(_) | State::Operational => BTreeSet::new(),
         };
-        // At first it may not have started yet.
+        // Before the first ring, the other node may just not have started yet.
         let has_ring = !self.circle.members.is_empty();
         if has_ring && nodes.contains(&node) && node != self.config.me && failed.insert(node) {
             self.gather(now, nodes, failed, "a process has ended", out);
@@ -367,7 +369,8 @@ impl Ring {
         }
     }
 
-    /// Notices that this process has stood still: what waits in the system's buffers is old then.
+    /// Detects that this process was paused, in which case the datagrams in the socket buffers are
+    /// stale.
     fn notice_pause(&mut self, now: Time, out: &mut Vec<Output>) {
         let late = self.timers.deadline().map_or(0, |deadline| now.0.saturating_sub(deadline.0));
         if now >= self.deaf_until && u128::from(late) > self.config.timing.token.as_nanos() / 2 {
@@ -444,8 +447,9 @@ impl Machine for Ring {
     }
 }
 
-/// A larger step than this is none: even a new node that meets an old ring is not so far behind. Every
-/// member writes the largest number to its disk, so a wrong one could leave none for the next ring.
+/// The largest plausible jump in ring numbers. Even a new node that meets an old ring is not this
+/// far behind. Every member persists the largest number that it sees, so a bogus one could exhaust
+/// the ring numbers.
 const RINGS_AHEAD_MAX: u64 = 1 << 40;
-/// How many ring numbers are written to the disk at once.
+/// The number of ring numbers reserved with one disk write.
 const RESERVE: u64 = 1 << 12;

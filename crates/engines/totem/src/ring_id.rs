@@ -1,15 +1,16 @@
-//! The name of a ring.
+//! The id of a ring.
 
 use base::NodeId;
 use std::fmt;
 
-/// A ring: a set of members that pass one token. Two rings with the same members have different
-/// names, and a node is in rings with larger and larger ones, whatever happens to it.
+/// The id of a ring, which is a set of members that pass one token. Two rings have different ids
+/// even if they have the same members. The ids of a node's successive rings always increase, even
+/// across crashes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RingId {
     /// The ring number.
     pub seq: u64,
-    /// The representative: the member with the smallest id, which has made the ring.
+    /// The representative: the member with the smallest id, which created the ring.
     pub representative: NodeId,
 }
 

@@ -1,34 +1,34 @@
-//! The packets of one ring, as far as some member may still need them.
+//! The packets of one ring that some member may still need.
 
 use crate::message::Packet;
 use std::collections::VecDeque;
 
-/// The packets of a ring by their numbers.
+/// The packets of a ring, indexed by sequence number.
 #[derive(Clone, Debug, Default, Hash)]
 pub(crate) struct Store {
-    /// All up to here were released.
+    /// All packets up to here have been released.
     released: u64,
-    /// Those behind it.
+    /// The packets after `released`.
     packets: VecDeque<Option<Packet>>,
     /// No packet up to here is missing.
     aru: u64,
 }
 
 impl Store {
-    /// The store of a ring that has sent so many packets.
+    /// The store of a ring that has already sent and released this many packets.
     #[cfg(test)]
     pub(crate) fn behind(released: u64) -> Store {
         Store { released, packets: VecDeque::new(), aru: released }
     }
 
-    /// Up to where no packet is missing.
+    /// The aru (all received up to): no packet up to here is missing.
     pub(crate) fn aru(&self) -> u64 {
         self.aru
     }
 
-    /// The last packet that is here or was.
+    /// The highest sequence number that has been stored, including released packets.
     pub(crate) fn high(&self) -> u64 {
-        // The last one is never empty.
+        // The last slot is never empty.
         self.released + self.packets.len() as u64
     }
 
@@ -41,8 +41,8 @@ impl Store {
         self.packets.get(usize::try_from(at).ok()?)?.as_ref()
     }
 
-    /// Adds a packet; returns whether it is new. One that is far ahead is not taken: whoever lacks it
-    /// asks again.
+    /// Adds a packet and returns whether it is new. A packet that is too far ahead is dropped, and
+    /// is requested again later.
     pub(crate) fn insert(&mut self, packet: Packet) -> bool {
         let Some(at) = packet.seq.checked_sub(self.released + 1) else { return false };
         let Some(at) = usize::try_from(at).ok().filter(|at| *at < PACKETS_MAX) else {
@@ -67,7 +67,7 @@ impl Store {
         (self.aru + 1..=upto).filter(|seq| self.get(*seq).is_none())
     }
 
-    /// Forgets the packets up to here. Nobody lacks them.
+    /// Discards the packets up to `upto`, which all members have.
     pub(crate) fn release(&mut self, upto: u64) {
         let count = upto.min(self.aru).saturating_sub(self.released);
         self.packets.drain(..usize::try_from(count).expect("they are in memory"));
@@ -75,5 +75,5 @@ impl Store {
     }
 }
 
-/// The most packets of a ring that are kept. [`Limits::unstable`](crate::Limits) is smaller.
+/// The maximum number of packets kept per ring. [`Limits::unstable`](crate::Limits) is smaller.
 pub(crate) const PACKETS_MAX: usize = 1 << 16;

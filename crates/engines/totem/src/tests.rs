@@ -1,7 +1,6 @@
-//! Whole rings in a simulated network.
+//! Tests that run whole rings in a simulated network.
 //!
-//! A test `sNN` shows a scenario that a ring must stand, and a `pitfall` one that other rings did not.
-//! Those of the durable log are in `replica/tests`.
+//! The tests of the durable log are in `replica/tests`.
 
 mod chaos;
 mod explore;

@@ -1,4 +1,4 @@
-//! Codecs: round trips, cut and changed datagrams.
+//! Codec tests: round trips, and truncated or corrupted datagrams.
 
 use super::{MEMBERS_MAX, NUMBER_MAX, WANTED_MAX};
 use crate::RingId;

@@ -1,4 +1,4 @@
-//! Messages go into packets and come out of them.
+//! Tests for packing, fragmentation and reassembly.
 
 use super::{Assembly, Guarantee, Sending};
 use base::{NodeId, Rng};

@@ -1,7 +1,9 @@
-//! Follows this member's admission ([`replication::Admission`]), and the members that the files list.
+//! Tracks this member's admission ([`replication::Admission`]) and the members listed in the
+//! configuration files.
 //!
-//! A lost member needs no step of its own to vote again. An epoch begins only with a quorum of
-//! members that are not lost, and when all of its members have the whole history on their disks.
+//! A member that lost its disk needs no special step to vote again. An epoch begins only with a
+//! quorum of members that are not lost, and only when all of its members have the whole history on
+//! disk.
 
 use super::epochs::Phase;
 use super::message::Said;
@@ -13,7 +15,7 @@ use std::sync::Arc;
 use trace::Ensemble;
 
 impl Replica {
-    /// This member's standing in its ensemble.
+    /// How this member relates to the rest of its ensemble.
     #[must_use]
     pub fn relations(&self) -> Relations {
         self.links.relations()
@@ -24,19 +26,20 @@ impl Replica {
         self.links.set_profile(profile, self.log.configuration().1, out);
     }
 
-    /// Whether `node` takes part in this member's epoch, and so has the whole log and its vote.
+    /// Whether `node` takes part in this member's epoch, and therefore has the whole log and its
+    /// vote.
     #[must_use]
     pub fn is_synced(&self, node: NodeId) -> bool {
         self.serving_epoch().is_some_and(|epoch| epoch.members.contains(&node))
     }
 
-    /// The last members that are known to be decided.
+    /// The last configuration known to be committed.
     #[must_use]
     pub fn members_in_force(&self) -> &Configuration {
         &self.members.1
     }
 
-    /// Follows a change of this member's admission, or of a connected member's.
+    /// Handles a change in the admission of this member or of a connected member.
     pub(super) fn review_admission(&mut self, now: Time, out: &mut Vec<Output>) {
         self.links.review(self.log.configuration().1, now, &mut self.journal, out);
         if let Some(origin) = self.links.admission.take_origin()
@@ -47,19 +50,20 @@ impl Replica {
         }
         let is_lost = !self.links.admission.votes();
         if is_lost && !self.is_lost && self.ring.is_operational() {
-            self.tell_all(now, &Said::Again); // its last report is wrong
+            self.tell_all(now, &Said::Again); // its last report is outdated
         }
         self.is_lost = is_lost;
         self.allow(now, out);
     }
 
-    /// An epoch begins with this member, so it has everything that it may have forgotten.
+    /// Restores this member's vote at the start of an epoch, when it has recovered everything that
+    /// it may have lost.
     pub(super) fn readmit(&mut self, out: &mut Vec<Output>) {
         self.links.readmit(&mut self.journal, out);
         self.is_lost = !self.links.admission.votes();
     }
 
-    /// The first voter begins a change towards the members in the files, if one is due.
+    /// On the first voter: starts a reconfiguration toward the members in the files, if one is due.
     pub(super) fn follow_files(&mut self, now: Time, out: &mut Vec<Output>) {
         let Phase::Primary(epoch) = &self.phase else { return };
         let (index, members) = self.log.configuration();
@@ -76,7 +80,7 @@ impl Replica {
         }
     }
 
-    /// Reports from time to time that this member has no quorum, and which voters are missing.
+    /// Periodically reports that this member has no quorum, and which voters are missing.
     pub(super) fn report_stall(&mut self, now: Time, out: &mut Vec<Output>) {
         if self.serving_epoch().is_some() {
             self.search = None;
@@ -99,5 +103,5 @@ impl Replica {
     }
 }
 
-/// So many election timeouts without an epoch are nothing unusual, and not reported.
+/// The number of election timeouts without an epoch that is considered normal and not reported.
 const QUIET_TIMEOUTS: u32 = 4;

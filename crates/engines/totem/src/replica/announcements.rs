@@ -1,8 +1,9 @@
-//! What each member announces on its connections: its settings, its offer of UDP, and its condition.
+//! The announcements that each member sends on its connections: its settings, its UDP offer and its
+//! condition.
 //!
-//! An announcement is a list of `name=value` lines, and the first message after the greeting. It is
-//! sent again whenever it changes. A *legacy* member is one of a release that does not record settings
-//! in the log. It requires each of its own settings among the lines and ignores all others, so new
+//! An announcement is a list of `name=value` lines. It is the first message after the greeting, and
+//! is resent whenever it changes. A *legacy* member runs a release that does not record settings in
+//! the log. It requires each of its own settings among the lines and ignores all others, so new
 //! lines are safe to add. It cannot read [`Letter::Reversed`].
 
 use super::Replica;
@@ -62,7 +63,7 @@ impl Replica {
     /// Handles another member's announcement.
     ///
     /// # Errors
-    /// Why the two members cannot be in one ring.
+    /// The reason why the two members cannot be in the same ring.
     pub(super) fn announced(
         &mut self,
         (from, link): (NodeId, LinkId),
@@ -82,21 +83,21 @@ impl Replica {
         Ok(())
     }
 
-    /// Drops the announcements of connections that are gone.
+    /// Drops the announcements of closed connections.
     pub(super) fn forget_announcements(&mut self) {
         let before = self.announcements.len();
         self.announcements.retain(|link, _| self.links.is_ready(*link));
         self.settings.files_changed |= self.announcements.len() < before;
     }
 
-    /// What a connected member has announced.
+    /// The announcement of a connected member.
     pub(super) fn announcement_of(&self, node: NodeId) -> Option<&Announcement> {
         let links = self.links.ready().filter(|(_, peer)| *peer == node).map(|(link, _)| link);
         self.links.to(node).into_iter().chain(links).find_map(|link| self.announcements.get(&link))
     }
 
-    /// The connection on which this member can ask another one. Behind a one-way firewall that is
-    /// the connection that the other member has dialled.
+    /// The connection on which this member can send requests to `node`. Behind a one-way firewall,
+    /// this is the connection that `node` has dialled.
     pub(super) fn link_to_ask(&self, node: NodeId) -> Option<LinkId> {
         let reads_reversed =
             |link: &LinkId| matches!(self.announcements.get(link), Some(Announcement::Current(..)));

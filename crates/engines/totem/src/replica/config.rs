@@ -1,4 +1,4 @@
-//! What the host gives a replica at its start: settings, and what is on the disk.
+//! The settings and the durable state that the host passes to a replica at startup.
 
 use crate::config;
 use base::NodeId;
@@ -8,47 +8,48 @@ use replication::Configuration;
 /// The settings of a replica. They do not change while it runs.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// This member's id. It belongs to one disk for good.
+    /// This member's id. It is permanently tied to one disk.
     pub me: NodeId,
     /// A number that all members of one ensemble share and no other ensemble has.
     pub cluster: u64,
-    /// The addresses on which this member accepts the others.
+    /// The addresses on which this member accepts connections from the others.
     pub listen: Addresses,
-    /// The members until an entry of the log names others. A member that is added later is given those
-    /// that are there, without itself, so that it cannot found an ensemble of its own.
+    /// The configuration until a log entry replaces it. A member that is added later is given the
+    /// existing members, without itself, so that it cannot bootstrap an ensemble of its own.
     pub initial: Configuration,
-    /// Times and sizes of connections and of the log in memory.
+    /// Timeouts and size limits for connections and for the in-memory log.
     pub limits: replication::Limits,
-    /// Times of the ring.
+    /// The ring's timeouts and intervals.
     pub timing: config::Timing,
-    /// Settings that can never differ between members, in the form `name=value`: members that differ
-    /// refuse each other. Settings that the service records in the log go to
+    /// Settings that must never differ between members, as `name=value`. Members that differ reject
+    /// each other. Settings that the service records in the log go to
     /// [`Replica::set_file_settings`](super::Replica::set_file_settings) instead.
     pub alike: Vec<String>,
-    /// Sizes of the ring. Its largest message follows from the largest frame in `limits`, which holds
-    /// any item.
+    /// The ring's size limits. The maximum message size is derived from the maximum frame size in
+    /// `limits`, which fits any item.
     pub sizes: config::Limits,
-    /// How the ring's datagrams travel. [`Config::use_udp`] also sets the sizes for it.
+    /// The transport for the ring's datagrams. [`Config::use_udp`] also sets matching size limits.
     pub transport: Transport,
 }
 
-/// How the ring's datagrams travel. Two members that differ in it use their connection.
+/// The transport for the ring's datagrams. Two members with different transports use their
+/// connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Transport {
-    /// By the connections between the members.
+    /// The connections between the members.
     Connections,
-    /// By UDP, a copy for each member.
+    /// UDP, with one copy per member.
     Unicast,
-    /// By UDP, each packet once to this multicast or broadcast address.
+    /// UDP, with each packet sent once to this multicast or broadcast address.
     Group(String),
 }
 
 impl Config {
-    /// The defaults for the member `me` of the founding members `initial`.
+    /// The default settings for member `me` with the initial configuration `initial`.
     #[must_use]
     pub fn new(me: NodeId, cluster: u64, initial: Configuration) -> Config {
         let listen = initial.addresses(me).cloned().unwrap_or_else(|| [].into());
-        // Connections lose nothing, and take large packets.
+        // Connections are reliable and can carry large packets.
         let defaults = config::Limits::default();
         let sizes = config::Limits { datagram: 64 << 10, window: 4 << 20, ..defaults };
         let (limits, timing) = (replication::Limits::default(), config::Timing::default());
@@ -56,8 +57,9 @@ impl Config {
         Config { me, cluster, listen, initial, limits, timing, alike, sizes, transport }
     }
 
-    /// Has datagrams travel by UDP, packets to the address of a group if there is one. They then fit
-    /// into the frames of a network, and those of a rotation into the buffer of a socket.
+    /// Sends datagrams over UDP, and packets to the `group` address if one is given. It also lowers
+    /// the size limits, so that a datagram fits the network's MTU and a rotation fits a socket
+    /// buffer.
     pub fn use_udp(&mut self, group: Option<String>) {
         self.transport = group.map_or(Transport::Unicast, Transport::Group);
         self.sizes = config::Limits::default();
@@ -65,7 +67,7 @@ impl Config {
 
     /// The settings of the ring that these members form.
     pub(super) fn of_ring(&self, members: &Configuration) -> config::Config {
-        // With room for what stands around the largest item.
+        // Leave room for the headers around the largest item.
         let message = self.limits.frame_size_max + super::proposing::BATCH;
         config::Config {
             me: self.me,
@@ -78,7 +80,7 @@ impl Config {
     }
 }
 
-/// What a member finds on its disk when it starts: all that its earlier run had made durable.
+/// The state that a member recovers at startup: everything that its previous run made durable.
 #[derive(Clone, Debug, Default)]
 pub struct Durable {
     /// The register [`RING`]; 0 if it was never written.
@@ -87,14 +89,15 @@ pub struct Durable {
     pub epoch: i64,
     /// The register [`HISTORY`]; 0 if it was never written.
     pub history: u64,
-    /// Where the log may begin.
+    /// The candidates for the start of the log.
     pub bases: Vec<Base>,
     /// The entries by index, without a gap.
     pub slots: Vec<Slot>,
     /// The last zxid in the service's durable state.
     pub applied: base::Zxid,
-    /// Whether this member had a disk before, and lost it. It has forgotten what it has stored, so it
-    /// counts for no quorum until it has taken part in an epoch. The register `lost` then becomes 0.
+    /// Whether this member has lost its disk. It has then lost its stored entries, so it does not
+    /// count toward quorums until it has taken part in an epoch. The register `lost` is then set to
+    /// 0.
     pub is_lost: bool,
 }
 
@@ -115,7 +118,9 @@ impl From<Log> for Durable {
 
 /// The register with the largest ring number that this member may have used.
 pub const RING: &str = "ring";
-/// The register with the last epoch whose history this member has: all that was decided before it.
+/// The register with the last epoch whose history this member has. An epoch's history is everything
+/// committed before it.
 pub const EPOCH: &str = "epoch";
-/// The register that tells apart logs that began with different states, as for the other engines.
+/// The register that distinguishes logs that started from different states, as in the other
+/// engines.
 pub const HISTORY: &str = "history";

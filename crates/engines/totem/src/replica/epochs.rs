@@ -1,4 +1,4 @@
-//! Epochs: how the members of a ring come to one history, and what they do with it then.
+//! Epochs: how the members of a ring agree on one history and then extend it.
 
 use super::frames::RUNS_MAX;
 use super::message::{Report, Said};
@@ -13,47 +13,50 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use trace::Ensemble;
 
-/// How far the members of the ring are.
+/// The progress of the ring's members toward an epoch.
 #[derive(Clone, Debug)]
 pub(super) enum Phase {
-    /// There is no ring, or it cannot decide anything.
+    /// There is no ring, or the ring cannot commit.
     Apart,
-    /// They tell each other what they have.
+    /// The members are exchanging reports about their logs.
     Reporting(BTreeMap<NodeId, Report>),
-    /// They get what they lack.
+    /// The members are receiving their missing entries.
     Filling(Filling),
-    /// An epoch has begun, and all of them propose.
+    /// An epoch has begun, and all members may propose.
     Primary(Epoch),
-    /// An epoch begins without this member, which lacks too much: it fetches the state of this one.
+    /// An epoch begins without this member, which is too far behind. It catches up from the given
+    /// member.
     Behind(NodeId),
 }
 
-/// An epoch that is to begin.
+/// An epoch that is about to begin.
 #[derive(Clone, Debug)]
 pub(super) struct Filling {
     epoch: Epoch,
-    /// The end of its history.
+    /// The last index of the epoch's history.
     end: u64,
     ready: BTreeSet<NodeId>,
-    /// The record that says that this member has the history, once it is written.
+    /// The journal record that marks this member as having the history, once it is written.
     written: Option<Lsn>,
     has_told: bool,
 }
 
-/// A period in which one set of members decides.
+/// A period in which one set of members commits entries.
 #[derive(Clone, Debug)]
 pub(super) struct Epoch {
-    /// Larger than that of any before: the ring's number, and how often it has begun one.
+    /// Larger than the number of any earlier epoch. It combines the ring number and the round of
+    /// reports.
     pub(super) number: u64,
     pub(super) members: BTreeSet<NodeId>,
-    /// The voter with the smallest id, as the history names the voters. It proposes what time brings, and
-    /// changes of the members.
+    /// The voter with the smallest id, according to the history's configuration. It proposes
+    /// time-driven requests, such as session expiry, and reconfigurations.
     pub(super) first_voter: Option<NodeId>,
 }
 
 impl Replica {
-    /// The ring has stopped, and the next one may be long in coming. The others can go on without this
-    /// member meanwhile and end its clients' sessions, so it must not keep these clients for long.
+    /// Handles a broken ring, whose successor may take long to form. Meanwhile, the other members
+    /// can continue without this one and expire its clients' sessions, so it must not keep those
+    /// clients for long.
     pub(super) fn ring_stands(&mut self, now: Time) {
         if matches!(self.phase, Phase::Primary(_)) && !self.is_without_ring {
             self.is_without_ring = true;
@@ -67,7 +70,7 @@ impl Replica {
         Some(epoch).filter(|_| !(self.is_without_ring && self.view == View::WithoutQuorum))
     }
 
-    /// The ring is broken: until the next one has begun an epoch, nothing is decided.
+    /// Ends the epoch. Nothing is committed until the next one has begun.
     pub(super) fn part(&mut self, now: Time, why: &str, out: &mut Vec<Output>) {
         if let Phase::Primary(epoch) = &self.phase {
             let (epoch, reason) = (epoch.number.cast_signed(), why.to_owned());
@@ -77,7 +80,7 @@ impl Replica {
         self.phase = Phase::Apart;
     }
 
-    /// A ring has begun.
+    /// Handles a newly installed ring.
     pub(super) fn meet(&mut self, now: Time, ring: RingId, members: Vec<NodeId>) {
         (self.here, self.is_without_ring) = ((ring, members), false);
         self.placing = Default::default();
@@ -98,13 +101,13 @@ impl Replica {
         self.tell_all(now, &Said::Report(report));
     }
 
-    /// The parts of the log that were written in one epoch each.
+    /// Summarizes the log as runs of entries that were written in the same epoch.
     fn runs(&self) -> Vec<(u64, u64)> {
         let (base, term) = self.log.base();
         let mut runs = vec![(term, base)];
         for (index, entry) in (base + 1..).zip(self.log.entries_from(base + 1)) {
             match runs.last_mut() {
-                // The first one is a place, and no part.
+                // The first element marks the base of the log, and is never extended.
                 Some((term, last)) if *term == entry.term && *last > base => *last = index,
                 _ => runs.push((entry.term, index)),
             }
@@ -112,7 +115,7 @@ impl Replica {
         runs.split_off(runs.len().saturating_sub(RUNS_MAX))
     }
 
-    /// The ring has delivered a message.
+    /// Handles a message that the ring has delivered.
     pub(super) fn hear(&mut self, now: Time, delivery: Delivery, out: &mut Vec<Output>) {
         let Delivery { seq, sender, message, .. } = delivery;
         self.placing.saw(seq);
@@ -162,10 +165,10 @@ impl Replica {
         self.placing.placed(self.log.last_index());
     }
 
-    /// All members have what the ring has sent up to here.
+    /// Commits the entries of the packets up to `seq`, which all members have stored.
     pub(super) fn safe(&mut self, now: Time, seq: u64, out: &mut Vec<Output>) {
         if !matches!(self.phase, Phase::Primary(_)) {
-            return; // the history of the next epoch says what counts
+            return; // the next epoch's history determines what is committed
         }
         if let Some(index) = self.placing.safe(seq) {
             self.decide(now, index, out);
@@ -173,13 +176,13 @@ impl Replica {
         }
     }
 
-    /// Everything up to this entry is decided.
+    /// Commits all entries up to this index.
     pub(super) fn decide(&mut self, now: Time, upto: u64, out: &mut Vec<Output>) {
         self.log.commit(upto);
         if let Phase::Primary(epoch) | Phase::Filling(Filling { epoch, .. }) = &self.phase
             && epoch.members.len() < self.here.1.len()
         {
-            // A member of the ring catches up, and may ask any other for the rest.
+            // A member of the ring is catching up, and may request entries from any other member.
             self.log.retention.needed_behind = Some(0);
         }
         self.log.deliver(&self.journal, out);
@@ -190,7 +193,7 @@ impl Replica {
         }
     }
 
-    /// Another member says what it has. When all have, each of them finds the same history.
+    /// Handles a member's report. Once all have reported, every member computes the same history.
     fn reported(&mut self, now: Time, sender: NodeId, report: Report, out: &mut Vec<Output>) {
         let round = self.round;
         let Phase::Reporting(reports) = &mut self.phase else { return };
@@ -223,12 +226,14 @@ impl Replica {
             return self.say(View::WithoutQuorum, out);
         }
         let me = self.config.me;
-        // Without a quorum of members that can be brought to this history, some must fetch it first.
+        // If the members that can be brought up to this history are not a quorum, some must fetch a
+        // snapshot first.
         let can_begin =
             best.configuration.is_quorum(|node| counts(node) && shares.contains_key(&node));
         if !shares.contains_key(&me) {
             if reports.get(&me).is_some_and(|report| report.fetches) && self.fetching.is_none() {
-                // The state came while the others reported: without this, nobody would ask for it again.
+                // The snapshot arrived during the reports. Without a new round, nothing would
+                // trigger another attempt.
                 return self.tell_all(now, &Said::Again);
             }
             return self.fall_behind(now, *owner, out);
@@ -251,7 +256,7 @@ impl Replica {
         self.is_filled(now, out);
     }
 
-    /// What this member has beyond the common history was never decided.
+    /// Truncates the entries beyond the common history, which were never committed.
     fn cut_to(&mut self, now: Time, share: u64, out: &mut Vec<Output>) {
         if self.log.last_index() <= share {
             return;
@@ -264,7 +269,7 @@ impl Replica {
         self.allow(now, out);
     }
 
-    /// Sends all entries behind this one.
+    /// Broadcasts all entries after the index `behind`.
     fn fill(&mut self, now: Time, epoch: u64, behind: u64) {
         let mut first = behind + 1;
         while first <= self.log.last_index() {
@@ -309,8 +314,8 @@ impl Replica {
         self.is_filled(now, out);
     }
 
-    /// As soon as this member has all of the history, it writes down that it takes part in the epoch:
-    /// behind the history, so that a crash never leaves the one without the other.
+    /// Records that this member takes part in the epoch, once it has the whole history. The record
+    /// is written after the history, so that a crash never leaves the epoch without its history.
     fn is_filled(&mut self, now: Time, out: &mut Vec<Output>) {
         let last = self.log.last_index();
         let Phase::Filling(filling) = &mut self.phase else { return };
@@ -323,7 +328,7 @@ impl Replica {
         self.may_be_ready(now);
     }
 
-    /// Tells the others that this member is ready, once that is on its disk.
+    /// Broadcasts `Ready` once the epoch record is durable.
     pub(super) fn may_be_ready(&mut self, now: Time) {
         let durable = self.journal.durable;
         let Phase::Filling(filling) = &mut self.phase else { return };
@@ -346,12 +351,12 @@ impl Replica {
         }
     }
 
-    /// All members have the history: it is decided, and they may add to it.
+    /// Begins the epoch. All members have the history, so it is committed, and they may extend it.
     fn begin(&mut self, now: Time, epoch: Epoch, end: u64, out: &mut Vec<Output>) {
         self.decide(now, end, out);
         if self.ring.id() != self.here.0 {
-            // These are the last messages of a ring that this member has left: others may have begun a
-            // later epoch without it.
+            // These are the last messages of a ring that this member has left. Other members may
+            // have begun a later epoch without it.
             self.phase = Phase::Apart;
             return;
         }
@@ -371,12 +376,13 @@ impl Replica {
         self.change_members(now);
     }
 
-    /// The service wants these members: what it has applied, or a state that it took, names them.
+    /// Sets the configuration that the service wants, taken from an entry that it has applied or a
+    /// snapshot that it has installed.
     pub fn reconfigure(&mut self, target: replication::Configuration) {
         self.wanted = Some(target);
     }
 
-    /// The service has applied everything up to here.
+    /// Reports that the service has applied everything up to `at`.
     pub fn applied(&mut self, now: Time, at: Zxid, out: &mut Vec<Output>) {
         self.applied = at;
         self.change_members(now);
@@ -385,8 +391,9 @@ impl Replica {
         }
     }
 
-    /// The first voter brings the members of the log closer to those that the service wants, when the
-    /// last change is decided: first to a joint configuration, so that no two quorums miss each other.
+    /// On the first voter: proposes the next step toward the configuration that the service wants,
+    /// once the previous step is committed. It passes through a joint configuration, so that any
+    /// two quorums intersect.
     fn change_members(&mut self, now: Time) {
         let Phase::Primary(epoch) = &self.phase else { return };
         let (number, is_mine) = (epoch.number, epoch.first_voter == Some(self.config.me));
@@ -394,15 +401,16 @@ impl Replica {
         if !is_mine || index > self.log.committed() || self.has_proposed_members == Some(index) {
             return;
         }
-        // From the next configuration on the new voters must agree, too, so enough of them must be there
-        // and have all of this. The service could not ask for that: who is there is not part of the order.
+        // From the next configuration on, the new voters must agree too, so enough of them must be
+        // present and up to date. The service cannot check this, because the set of present members
+        // is not part of the replicated order.
         let is_possible = |next: &replication::Configuration| {
             next.is_quorum(|node| epoch.members.contains(&node)) && **configuration != *next
         };
         let next = if configuration.is_joint() {
             Some(configuration.leave()).filter(is_possible)
         } else {
-            // A service that is behind wants what may have been changed since.
+            // A lagging service may want a configuration that has since been replaced.
             let wanted = self.wanted.as_ref().filter(|_| self.applied >= self.log.at(index));
             let wanted = wanted.filter(|wanted| **configuration != **wanted);
             wanted.and_then(|wanted| {
@@ -415,8 +423,8 @@ impl Replica {
         self.tell_all(now, &Said::Members { epoch: number, configuration: next });
     }
 
-    /// The history that greetings name: 0 while the log is empty, 1 if it began with nothing, else the
-    /// number of the state that it began with.
+    /// The history id sent in greetings: 0 while the log is empty, 1 if the log started from an
+    /// empty state, otherwise the number of the state that it started from.
     pub(super) fn greeted_history(&self) -> u64 {
         match self.history {
             0 => u64::from(self.log.last_index() > 0),
@@ -424,7 +432,7 @@ impl Replica {
         }
     }
 
-    /// Takes over the history of another member's state, for good.
+    /// Permanently adopts the history id of another member's snapshot.
     pub(super) fn join_history(&mut self, history: u64, out: &mut Vec<Output>) {
         if history > 1 && self.history != history {
             self.history = history;

@@ -1,4 +1,5 @@
-//! The messages of replicas as bytes. [`replication::frames`] says how a frame on a connection looks.
+//! The wire format of the replicas' messages. [`replication::frames`] describes the framing on
+//! connections.
 
 use super::message::{Letter, Members, Report, Said, State};
 use base::{NodeId, Zxid};
@@ -81,16 +82,16 @@ impl Said {
     }
 }
 
-/// Begins a [`Said::Proposed`]; its items follow, by [`Items::put`].
+/// Writes the header of a [`Said::Proposed`]. The caller appends the items with [`Items::put`].
 pub(crate) fn begin_proposed(out: &mut Vec<u8>, epoch: u64) {
     out.put_u8(PROPOSED);
     put_words(out, &[epoch]);
 }
 
-/// For fuzzing: reads the bytes as a message of the ring, and as the body of a frame.
+/// For fuzzing: decodes the bytes both as a ring message and as the body of a frame.
 ///
 /// # Panics
-/// If a message is another one when it is written and read again.
+/// If a decoded message changes when it is encoded and decoded again.
 #[doc(hidden)]
 pub fn reread(data: &[u8]) {
     use replication::Message;
@@ -311,7 +312,8 @@ impl replication::Message for Letter {
     }
 }
 
-/// The most epochs that a report names. A member whose log differs before them gets the state.
+/// The maximum number of epochs in a report. A member whose log diverges before them receives a
+/// snapshot.
 pub(crate) const RUNS_MAX: usize = 128;
 
 const PROPOSED: u8 = 1;
@@ -320,7 +322,7 @@ const FILL: u8 = 3;
 const READY: u8 = 4;
 const AGAIN: u8 = 5;
 const MEMBERS: u8 = 6;
-/// In the ring, and on connections.
+/// Used both in the ring and on connections.
 const TOUCH: u8 = 7;
 
 const HELLO: u8 = 1;

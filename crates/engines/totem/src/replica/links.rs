@@ -1,4 +1,5 @@
-//! Connections: what members tell each other beside the ring, and what the loss of one means.
+//! Connections: the messages that members exchange outside the ring, and the handling of lost
+//! connections.
 
 use super::message::{Letter, Members};
 use super::{Replica, Timer, tell};
@@ -13,7 +14,7 @@ use std::sync::Arc;
 use trace::Ensemble;
 
 impl Replica {
-    /// Handles every message that is complete with these bytes.
+    /// Handles every message that these bytes complete.
     pub(super) fn received(
         &mut self,
         link: LinkId,
@@ -31,7 +32,7 @@ impl Replica {
                     self.review_admission(now, out);
                     Ok(())
                 }
-                Next::Note(_) => Ok(()), // the reports of a ring say all of that
+                Next::Note(_) => Ok(()), // the ring's reports already carry this
                 Next::Ready(_) | Next::Greeted => {
                     self.review_admission(now, out);
                     if let Some(node) = self.links.node(link) {
@@ -86,18 +87,18 @@ impl Replica {
         Ok(())
     }
 
-    /// Those that may be in a ring with this one: the members that are decided, and those that a change
-    /// adds which is not decided yet, here or at another member.
+    /// The nodes that may be in a ring with this one: the committed members, plus those added by an
+    /// uncommitted reconfiguration that this or another member knows of.
     fn find_around(&self) -> Configuration {
         let (decided_at, decided) = &self.members;
-        // What one says that is behind does not count: it hears better.
+        // Ignore the configuration of a lagging member, which will learn the newer one.
         let told = self.added.values().filter(|(index, _)| index >= decided_at);
         let told = told.map(|(_, configuration)| configuration);
         let all = told.chain([self.own_members()]);
         all.fold(Configuration::clone(decided), |all, more| all.with(more))
     }
 
-    /// The members as this member's own log has them.
+    /// The configuration according to this member's own log.
     fn own_members(&self) -> &Arc<Configuration> {
         let (index, latest) = self.log.configuration();
         if index > self.members.0 { latest } else { &self.members.1 }
@@ -105,7 +106,8 @@ impl Replica {
 
     fn tell_members(&mut self, link: LinkId, out: &mut Vec<Output>) {
         let (index, decided) = (self.members.0, Configuration::clone(&self.members.1));
-        // Only what it knows by itself: else members would remind each other of a change for ever.
+        // Send only first-hand knowledge, or members would echo a change back and forth
+        // indefinitely.
         let with_added = Configuration::clone(self.own_members());
         let (members, is_back) = (Members { index, decided, with_added }, link.is_accepted());
         self.links.send(link, &Letter::Members { members, is_back }, Lsn::ZERO, out);
@@ -118,14 +120,14 @@ impl Replica {
 
     fn members_told(&mut self, from: NodeId, members: Members, now: Time, out: &mut Vec<Output>) {
         let Members { index, decided, with_added } = members;
-        // Datagrams that came before may decide the change here, too.
+        // Earlier datagrams may commit the change here, too.
         self.perform_told(now, out);
         self.added.insert(from, (index, Arc::new(with_added)));
         self.know_members(index, Arc::new(decided), now, out);
         self.allow(now, out);
     }
 
-    /// Members are decided, as the log says, or another member.
+    /// Records a committed configuration, learned from the log or from another member.
     pub(super) fn know_members(
         &mut self,
         index: u64,
@@ -141,7 +143,8 @@ impl Replica {
             }
             self.members = (index, configuration);
             if is_removed {
-                // Its clients need not wait until this member finds out that the ring goes on without it.
+                // Do not make clients wait until this member detects that the ring has continued
+                // without it.
                 self.reads.forget();
                 self.say(View::WithoutQuorum, out);
             }
@@ -151,9 +154,9 @@ impl Replica {
         }
     }
 
-    /// A removed member receives nothing more from the ring, and may have a client that waits for the
-    /// change. So it must learn that the change is decided before it learns of its removal, on
-    /// whichever connection it reads first.
+    /// Sends the safe mark on all connections. A removed member receives nothing more from the
+    /// ring, and may have a client that is waiting for the reconfiguration. It must therefore learn
+    /// of the commit before it learns of its removal, whichever connection it reads first.
     fn tell_all_safe(&mut self, out: &mut Vec<Output>) {
         let datagram = Message::Safe(self.ring.id(), self.ring.safe).encode();
         let links: Vec<LinkId> = self.links.ready().map(|(link, _)| link).collect();
@@ -164,12 +167,13 @@ impl Replica {
         }
     }
 
-    /// Tells the ring who may be in it: one that was removed may still look for others. The others may
-    /// also take this one back before it hears of that, so it listens to them even if it was removed.
+    /// Updates the set of nodes that the ring may include, because a removed node may still try to
+    /// join. This member accepts the others even if it was removed itself, because they may add it
+    /// back before it learns of that.
     pub(super) fn allow(&mut self, now: Time, out: &mut Vec<Output>) {
         let own = Arc::clone(self.own_members());
         if self.own_told.as_ref() != Some(&own) {
-            // Without a quorum of the voters nothing is decided.
+            // Nothing is committed without a quorum of the voters.
             let voters = own.members().filter(|node| own.is_voter(*node)).collect();
             self.ring.handle(now, contract::Input::Vital(voters), &mut self.told);
             self.own_told = Some(own);
@@ -185,7 +189,7 @@ impl Replica {
         }
     }
 
-    /// Closes a connection because of what came on it, or did not come.
+    /// Closes a connection because of invalid input or a timeout.
     pub(super) fn refuse(
         &mut self,
         link: LinkId,
@@ -200,8 +204,8 @@ impl Replica {
         self.link_down(link, reason, now, out);
     }
 
-    /// When the last connection to a member breaks, its process has ended, or its network: the ring need
-    /// not wait until it misses the token.
+    /// Handles a lost connection. If it was the last one to a member, that member's process or
+    /// network has failed, so the ring need not wait for the token timeout.
     pub(super) fn link_down(
         &mut self,
         link: LinkId,
@@ -223,7 +227,8 @@ impl Replica {
         }
     }
 
-    /// Tells the first voter which sessions live. The service answers at once.
+    /// Runs the periodic tasks, including the report of active sessions to the first voter. The
+    /// service responds immediately.
     pub(super) fn heartbeat_due(&mut self, now: Time, out: &mut Vec<Output>) {
         self.review_pace(now, out);
         self.plan_heartbeat(now);

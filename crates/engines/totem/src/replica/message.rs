@@ -1,4 +1,5 @@
-//! What replicas say: to all in the order of the ring, and to one on a connection.
+//! The replicas' messages: ordered broadcasts in the ring, and point-to-point messages on
+//! connections.
 
 use base::{NodeId, Zxid};
 use broadcast::Items;
@@ -6,41 +7,42 @@ use bytes::Bytes;
 use replication::Configuration;
 use replication::log::Entry;
 
-/// What all members of a ring get in the same order.
+/// A message that all members of a ring receive in the same order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Said {
-    /// A member proposes items, for one entry of the log. They count only in the epoch for which they were
-    /// meant.
+    /// A member proposes items for one log entry. They are valid only in the epoch in which they
+    /// were proposed.
     Proposed { epoch: u64, items: Items },
-    /// A member tells what it has, when a ring begins.
+    /// A member describes its log when a ring is installed.
     Report(Report),
-    /// The member with the longest history tells the others what they lack.
+    /// The member with the best history sends the entries that the others lack.
     Fill { epoch: u64, first: u64, entries: Vec<Entry> },
-    /// A member has all of the history on its disk, and knows that the epoch has begun.
+    /// A member has the whole history and the new epoch number on disk.
     Ready { epoch: u64 },
-    /// A member has caught up: all report again, so that it takes part.
+    /// A member has caught up. All members report again, so that it can take part.
     Again,
-    /// The first voter changes the members. A joint configuration comes first, then the new one.
+    /// The first voter changes the configuration: first to a joint configuration, then to the new
+    /// one.
     Members { epoch: u64, configuration: Configuration },
-    /// As [`Letter::Touch`]. Legacy members cannot read it.
+    /// Like [`Letter::Touch`]. Legacy members cannot read it.
     Touch { letter: Bytes },
 }
 
-/// What a member has.
+/// A member's description of its log and state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Report {
-    /// Which report it is in this ring: the members may have to report more than once.
+    /// The round of reports in this ring. The members may have to report more than once.
     pub(crate) round: u16,
-    /// The last epoch whose history it has.
+    /// The last epoch whose history the member has.
     pub(crate) epoch: u64,
-    /// The ends of the parts of its log that were written in one epoch each, from the first entry that
-    /// it could send: (epoch, last index).
+    /// The runs of log entries that were written in the same epoch, as (epoch, last index),
+    /// starting from the first entry that the member could send.
     pub(crate) runs: Vec<(u64, u64)>,
-    /// Whether it lost its disk once, and so does not count for a quorum.
+    /// Whether the member has lost its disk, and therefore does not count toward quorums.
     pub(crate) is_lost: bool,
-    /// Whether another member's state is about to take the place of its own, so that it cannot take part.
+    /// Whether a snapshot is about to replace the member's state, so that it cannot take part.
     pub(crate) fetches: bool,
-    /// Who votes, as its log says.
+    /// The configuration according to the member's log.
     pub(crate) configuration: Configuration,
 }
 
@@ -49,7 +51,7 @@ impl Report {
         self.runs.last().map_or(0, |(_, last)| *last)
     }
 
-    /// The last entry that both logs have; `None` if it is not known to them any more.
+    /// The last entry that both logs share; `None` if it is older than the reports go back.
     pub(crate) fn common(&self, other: &Report) -> Option<u64> {
         let mut index = self.last().min(other.last());
         loop {
@@ -57,7 +59,7 @@ impl Report {
             if one.0 == two.0 {
                 return Some(index);
             }
-            // Whichever was written in the later epoch, the other log cannot have.
+            // The entry from the later epoch cannot be in the other log.
             let later = if one.0 > two.0 { one } else { two };
             index = later.1?;
         }
@@ -66,7 +68,7 @@ impl Report {
     /// The epoch of an entry, and the last entry before those of this epoch.
     fn run(&self, index: u64) -> Option<(u64, Option<u64>)> {
         let at = self.runs.iter().position(|(_, last)| *last >= index)?;
-        // The first one is a single entry: what was before it is not known.
+        // The first run is a single entry, and its predecessors are unknown.
         if at == 0 && self.runs[0].1 != index {
             return None;
         }
@@ -75,7 +77,7 @@ impl Report {
     }
 }
 
-/// What one member sends to another on a connection.
+/// A message from one member to another on a connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Letter {
     /// Greetings: see [`replication::Message`].
@@ -92,37 +94,39 @@ pub(crate) enum Letter {
         history: u64,
         from: NodeId,
     },
-    /// An announcement: settings, the offer of UDP, and the sender's condition. Each side sends it
+    /// An announcement: settings, the UDP offer and the sender's condition. Each side sends it
     /// before anything else.
     Alike {
         settings: Vec<String>,
         is_back: bool,
     },
-    /// A datagram of the ring; back if the other side has dialled.
+    /// A datagram of the ring. `is_back` is set if the receiver dialled the connection.
     Datagram {
         datagram: Bytes,
         is_back: bool,
     },
-    /// The member lacks too much to take part in an epoch. If all of its log is decided, it names the last
-    /// entry and its epoch. It gets the entries behind that, if the other has them, and else the state.
+    /// A catch-up request from a member that is too far behind to take part in an epoch. If its
+    /// whole log is committed, it sends the last index and its epoch. The response is the entries
+    /// after that index if the receiver has them, and a snapshot otherwise.
     Fetch {
         behind: Option<(u64, u64)>,
     },
-    /// Decided entries, and whether no more are decided.
+    /// Committed entries. `is_all` is set if there are no further committed entries.
     Entries {
         first: u64,
         entries: Vec<Entry>,
         is_all: bool,
     },
-    /// The state follows, and then nothing that belongs to it.
+    /// A snapshot follows. No further message belongs to it.
     State(State),
-    /// Who may be in a ring. Each side sends it when the connection is ready, and when it changes: all
-    /// must allow the same ones, or they never agree on a ring.
+    /// The nodes that may be in a ring. Each side sends it when the connection is ready and
+    /// whenever the set changes. All members must allow the same nodes, or they never agree on a
+    /// ring.
     Members {
         members: Members,
         is_back: bool,
     },
-    /// Which sessions the sender's clients have kept alive, for the first voter.
+    /// The sessions that the sender's clients have kept alive, for the first voter.
     Touch {
         letter: Bytes,
     },
@@ -131,18 +135,20 @@ pub(crate) enum Letter {
     Reversed(Box<Letter>),
 }
 
-/// Who may be in a ring, as a member sees it.
+/// The nodes that may be in a ring, as one member sees them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Members {
-    /// The last members that it knows to be decided, with their place in the log. Without them, one that
-    /// was away could go on with others that were removed meanwhile.
+    /// The log index of `decided`, the last configuration that the member knows to be committed.
+    /// Without this, a member that was offline could continue with nodes that were removed in the
+    /// meantime.
     pub(crate) index: u64,
     pub(crate) decided: Configuration,
-    /// The same members with those that a change adds which is not decided yet: a quorum may need them.
+    /// The same members, plus those added by an uncommitted reconfiguration, which a quorum may
+    /// need.
     pub(crate) with_added: Configuration,
 }
 
-/// Where a log goes on behind a state.
+/// The point at which the log continues after a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct State {
     pub(crate) history: u64,

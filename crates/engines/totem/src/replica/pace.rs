@@ -1,9 +1,10 @@
 //! Takes a slow member out of the ring, since a ring is as slow as its slowest member.
 //!
-//! The ring itself notices only a member that makes no progress at all. Other members cannot tell who
-//! delays the token, so each member measures its own stalls: slow syncs, and timers that fire late.
-//! One that is stalled for much of the time withdraws, provided that the others are a quorum and are
-//! not slow themselves. It returns when it has recovered, or at once if the others stop serving.
+//! The ring itself notices only a member that makes no progress at all. The other members cannot
+//! determine which one delays the token, so each member measures its own stalls: slow syncs, and
+//! timers that fire late. One that is stalled for much of the time withdraws, provided that the
+//! others are a quorum and are not slow themselves. It returns when it has recovered, or at once if
+//! the others stop serving.
 //!
 //! Withdrawing looks like a partition to the protocol, so safety does not depend on this module.
 
@@ -16,15 +17,15 @@ use base::{Lsn, Time};
 use broadcast::{Output, View};
 use std::time::Duration;
 
-/// What other members can expect of a member.
+/// A member's health, as it announces it to the others.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Condition {
-    /// It does not help to decide.
+    /// The member does not take part in commits.
     #[default]
     Absent,
-    /// It serves, and has had stalls lately.
+    /// The member is serving, but has stalled recently.
     Strained,
-    /// It serves without stalls.
+    /// The member is serving without stalls.
     Prompt,
 }
 
@@ -48,7 +49,8 @@ impl Condition {
 pub(super) struct Pace {
     /// The stalls that count against this member.
     long: Stalls,
-    /// Also those of half that length. A member gives way only to members that are clearly faster.
+    /// The same, including stalls of half that length. A member withdraws only in favour of members
+    /// that are clearly faster.
     short: Stalls,
     /// The record whose sync is being timed, and when it was written.
     syncing: Option<(Lsn, Time)>,
@@ -58,7 +60,7 @@ pub(super) struct Pace {
     pub(super) announced: Condition,
     /// While this member is withdrawn, the earliest time of its return.
     out_until: Option<Time>,
-    /// How long it has stayed out the last time, and when it has returned.
+    /// The duration of this member's last withdrawal, and when it ended.
     last_absence: Option<(Duration, Time)>,
     warning: Option<String>,
 }
@@ -102,7 +104,7 @@ impl Pace {
         }
     }
 
-    /// Notes a delay that ends now. Returns whether it was a long stall.
+    /// Records a delay that ends now. Returns whether it was a long stall.
     fn waited(&mut self, since: Time, now: Time, timing: &Timing) -> bool {
         let (delay, long) = (now.since(since), (timing.token / 4).clamp(STALL_MIN, STALL_MAX));
         if delay >= long / 2 {
@@ -114,8 +116,8 @@ impl Pace {
         delay >= long
     }
 
-    /// A disk that is slow only under load looks well while its member is out. So a member that has
-    /// to withdraw again soon stays out twice as long.
+    /// The duration of the next withdrawal. A disk that is slow only under load looks healthy while
+    /// its member is out, so a member that soon has to withdraw again stays out twice as long.
     fn next_absence(&self, now: Time, timing: &Timing) -> Duration {
         let recent = self.last_absence.filter(|(_, ended)| now.since(*ended) < timing.quarantine);
         recent.map_or(timing.stuck, |(lasted, _)| (lasted * 2).min(timing.quarantine))
@@ -129,7 +131,8 @@ impl Replica {
         self.pace.warning.take()
     }
 
-    /// Withdraws or returns, and tells the others how this member is. Runs with each heartbeat.
+    /// Withdraws or returns if necessary, and announces this member's condition. Runs with each
+    /// heartbeat.
     pub(super) fn review_pace(&mut self, now: Time, out: &mut Vec<Output>) {
         let timing = self.config.timing;
         self.pace.waited(self.pace.heartbeat_at, now, &timing);
@@ -164,13 +167,14 @@ impl Replica {
         }
     }
 
-    /// A member that catches up delays nobody, and installing a state is a stall of its own.
+    /// Whether this member may withdraw. A member that is catching up does not: it delays no other
+    /// member, and installing a snapshot is itself a stall.
     fn may_withdraw(&self) -> bool {
         let catches_up = self.fetching.is_some() || matches!(self.phase, Phase::Behind(_));
         !catches_up && self.others_are(Condition::Prompt)
     }
 
-    /// Whether the other members in at least this condition are a quorum.
+    /// Whether the other members whose condition is at least `least` form a quorum.
     fn others_are(&self, least: Condition) -> bool {
         self.log.configuration().1.is_quorum(|node| {
             matches!(self.announcement_of(node), Some(Announcement::Current(_, is)) if *is >= least)
@@ -194,7 +198,7 @@ impl Replica {
     }
 }
 
-/// A delay counts as a stall from a quarter of the token time-out on, within these bounds.
+/// A delay counts as a stall if it reaches a quarter of the token timeout, clamped to these bounds.
 const STALL_MIN: Duration = Duration::from_millis(100);
 const STALL_MAX: Duration = Duration::from_millis(400);
 /// A member may be stalled for one part in this many of the time without filling its bucket.

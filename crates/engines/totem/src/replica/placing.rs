@@ -1,29 +1,29 @@
-//! Which packets of the ring have brought what into the log: so the ring learns what is on the disk,
-//! and the log what all members have.
+//! Maps the ring's packets to log entries and journal records. This lets the ring learn which
+//! packets are durable, and the log learn which entries all members have.
 
 use base::Lsn;
 use std::collections::VecDeque;
 
-/// What the present ring has delivered.
+/// The bookkeeping for the packets that the current ring has delivered.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Placing {
-    /// The last packet.
+    /// The last delivered packet.
     seen: u64,
-    /// What the ring was told last.
+    /// The last packet reported to the ring as stored.
     told: u64,
-    /// The last record of each packet that is on its way to the disk.
+    /// The last journal record of each packet that is not durable yet.
     writing: VecDeque<(Lsn, u64)>,
-    /// Entries that not all members have yet, with their packets.
+    /// The entries that not all members have yet, as (packet, last index).
     entries: VecDeque<(u64, u64)>,
 }
 
 impl Placing {
-    /// The ring has delivered something of this packet.
+    /// Records that the ring has delivered a message from this packet.
     pub(super) fn saw(&mut self, packet: u64) {
         self.seen = packet;
     }
 
-    /// The packet seen last has led to this record.
+    /// Records that the last delivered packet produced this journal record.
     pub(super) fn wrote(&mut self, lsn: Lsn) {
         match self.writing.back_mut() {
             Some((last, packet)) if *packet == self.seen => *last = lsn,
@@ -31,7 +31,7 @@ impl Placing {
         }
     }
 
-    /// It has brought the log up to this entry.
+    /// Records that the last delivered packet extended the log to this index.
     pub(super) fn placed(&mut self, index: u64) {
         match self.entries.back_mut() {
             Some((packet, last)) if *packet == self.seen => *last = index,
@@ -39,7 +39,7 @@ impl Placing {
         }
     }
 
-    /// Up to which packet nothing is missing on the disk, if that is news.
+    /// The packet up to which everything is durable, if it has advanced since the last call.
     pub(super) fn stored(&mut self, durable: Lsn) -> Option<u64> {
         while self.writing.pop_front_if(|(lsn, _)| *lsn <= durable).is_some() {}
         let stored = self.writing.front().map_or(self.seen, |(_, packet)| packet - 1);
@@ -48,7 +48,8 @@ impl Placing {
         is_news.then_some(stored)
     }
 
-    /// All members have the packets up to here: up to which entry?
+    /// Given that all members have the packets up to `upto`, returns the last log index that newly
+    /// became safe.
     pub(super) fn safe(&mut self, upto: u64) -> Option<u64> {
         let mut last = None;
         while let Some((_, index)) = self.entries.pop_front_if(|(packet, _)| *packet <= upto) {

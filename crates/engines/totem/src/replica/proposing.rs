@@ -1,7 +1,7 @@
 //! How the service's items get into the log.
 //!
-//! Items that the service proposes together share a message of the ring, and that message becomes one
-//! entry at every member. So the log, the journal and its checksums do their work once for a batch.
+//! Items that the service proposes together share one ring message, which becomes one log entry on
+//! every member. The cost of the log, the journal and its checksums is thus paid once per batch.
 
 use super::epochs::Phase;
 use super::{Replica, frames};
@@ -12,8 +12,8 @@ use bytes::Bytes;
 use replication::log::Payload;
 
 impl Replica {
-    /// Proposes what the service wants. Without an epoch it is void, and the service proposes it again
-    /// in the next one.
+    /// Submits the service's proposals to the ring. Outside an epoch they are dropped, and the
+    /// service proposes them again in the next one.
     pub(super) fn propose(&mut self, now: Time, mut proposals: &[Proposal]) {
         let Phase::Primary(epoch) = &self.phase else { return };
         let mut messages = Vec::new();
@@ -33,7 +33,7 @@ impl Replica {
         self.ring.handle(now, contract::Input::Submitted(messages), &mut self.told);
     }
 
-    /// The ring has delivered what a member has proposed.
+    /// Appends a member's proposal that the ring has delivered.
     pub(super) fn proposed(
         &mut self,
         sender: NodeId,
@@ -48,10 +48,10 @@ impl Replica {
         self.append(epoch, Payload::Items(items), own.map(|(context, _)| context), out);
     }
 
-    /// Finds the mark on an entry of the history that this member has proposed itself: others had it from
-    /// the last ring before that broke, and this one only after it. The service must learn that it
-    /// counts, or it would propose it again. A ring keeps the order of what a member sends, so only the
-    /// first one can be next.
+    /// Recovers the tag of a history entry that this member proposed itself. This happens if other
+    /// members delivered the entry before the last ring broke, but this member did not. The service
+    /// must learn that the entry counts, or it would propose it again. A ring preserves each
+    /// sender's order, so only the oldest pending proposal can match.
     pub(super) fn recognize(&mut self, payload: &Payload) -> Option<Context> {
         let Payload::Items(items) = payload else { return None };
         let own = self.proposed.pop_front_if(|(_, proposed)| proposed == items)?;
@@ -59,8 +59,8 @@ impl Replica {
     }
 }
 
-/// How many of the first proposals share an entry, and how many bytes they take. An entry keeps only its
-/// first mark, so the others must follow that one.
+/// The number of leading proposals that share one entry, and their size in bytes. An entry stores
+/// only its first tag, so the tags must be consecutive.
 fn together(proposals: &[Proposal]) -> (usize, usize) {
     let (mut count, mut size) = (0, 0);
     for proposal in proposals {
@@ -74,9 +74,9 @@ fn together(proposals: &[Proposal]) -> (usize, usize) {
     (count, size)
 }
 
-/// Items share an entry up to so many bytes. A larger one stands alone.
+/// The maximum size of a batch, in bytes. A larger item gets an entry of its own.
 pub(super) const BATCH: usize = 16 << 10;
-/// What a message has before its first item is shorter, in bytes.
+/// An upper bound on the headers before a message's first item, in bytes.
 const HEADERS_MAX: usize = 16;
 
 #[cfg(test)]

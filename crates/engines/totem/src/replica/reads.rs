@@ -1,8 +1,8 @@
-//! Linearizable reads: what a read must see.
+//! Linearizable reads.
 //!
-//! When a read is asked for, the ring confirms that all its members are still in it, and that they have
-//! all that was sent before. No other ring can have decided anything by then, so the read may see the
-//! log as it is here.
+//! For each read, the ring confirms that all its members are still in it and have everything that
+//! was sent before the read. No other ring can have committed anything by then, so the read can be
+//! served from the local log.
 
 use super::Replica;
 use super::epochs::Phase;
@@ -11,14 +11,14 @@ use base::{Machine, Time};
 use broadcast::{Context, Output};
 use std::collections::VecDeque;
 
-/// Reads that are not answered.
+/// The pending reads.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Reads {
-    /// Each with the number of the question that covers it.
+    /// Each read, with the id of the confirmation request that covers it.
     waiting: VecDeque<(u64, Context)>,
-    /// The number of the next question.
+    /// The id of the next confirmation request.
     next: u64,
-    /// The question that the ring has not answered.
+    /// The confirmation request in flight.
     asked: Option<u64>,
 }
 
@@ -34,7 +34,7 @@ impl Replica {
         self.ask(now);
     }
 
-    /// An epoch has begun: what the last ring was asked, it will not answer.
+    /// Repeats the confirmation request in a new epoch, because the previous ring will not respond.
     pub(super) fn ask_anew(&mut self, now: Time) {
         let Reads { waiting, next, asked } = &mut self.reads;
         waiting.iter_mut().for_each(|(number, _)| *number = *next);
@@ -42,7 +42,8 @@ impl Replica {
         self.ask(now);
     }
 
-    /// Asks one question at a time: reads that come meanwhile go with the next one.
+    /// Keeps at most one confirmation request in flight. Reads that arrive in the meantime share
+    /// the next one.
     fn ask(&mut self, now: Time) {
         let Reads { waiting, next, asked } = &mut self.reads;
         let is_wanted = waiting.back().is_some_and(|(number, _)| number == next);
@@ -55,8 +56,8 @@ impl Replica {
 
     pub(super) fn confirmed(&mut self, now: Time, number: u64, out: &mut Vec<Output>) {
         let Reads { waiting, asked, .. } = &mut self.reads;
-        // Between two epochs of one ring this member does not learn what is decided. The next epoch
-        // asks again.
+        // Between two epochs of one ring, this member does not learn of commits. The next epoch
+        // repeats the request.
         let is_in_epoch = matches!(self.phase, Phase::Primary(_));
         if !is_in_epoch || asked.take_if(|asked| *asked == number).is_none() {
             return;

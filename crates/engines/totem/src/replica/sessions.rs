@@ -1,8 +1,9 @@
 //! Reports of live sessions, which each member sends to the first voter.
 //!
-//! A report goes in the ring, because a ring can work while the direct connection is blocked: its
-//! member would then answer clients whose sessions the first voter expires. It also goes on that
-//! connection, where it does not queue behind proposals, and where legacy members expect it.
+//! A report is sent through the ring, because the ring can keep working while the direct connection
+//! is blocked. The member would then keep serving clients whose sessions the first voter expires.
+//! The report is also sent on the direct connection, where it does not queue behind proposals and
+//! where legacy members expect it.
 
 use super::Replica;
 use super::message::{Letter, Said};
@@ -33,7 +34,7 @@ impl Replica {
         }
     }
 
-    /// The ring has delivered a report.
+    /// Handles a report that the ring has delivered.
     pub(super) fn sessions_reported(&self, node: NodeId, letter: Bytes, out: &mut Vec<Output>) {
         if self.first_voter() == Some(self.config.me) {
             let from = self.links.either(node).unwrap_or(LinkId::NONE);

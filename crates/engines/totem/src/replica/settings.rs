@@ -1,13 +1,14 @@
 //! The settings under which the service executes requests, as far as members must agree on them.
 //!
-//! The service records these settings in the log and in its snapshots. That leaves the *origin*: the
-//! settings for entries before the first record, which a legacy release has written. A member that
-//! starts on such data has only its file to go by, and the file may have been edited since. So members
-//! compare origins when they connect, and the one with the weaker evidence takes the other's.
+//! The service records these settings in the log and in its snapshots. That leaves the *origin*:
+//! the settings for entries before the first record, which a legacy release has written. A member
+//! that starts on such data can rely only on its file, and the file may have been edited since. So
+//! members compare origins when they connect, and the one with the weaker evidence takes the
+//! other's.
 //!
 //! Invariants: connected members have the same origin. A member takes another origin only before it
-//! has delivered anything. No legacy member is connected once the settings may have changed, because
-//! it would ignore the change.
+//! has delivered anything. No legacy member is connected once the settings may have changed,
+//! because it would ignore the change.
 
 use super::Replica;
 use super::announcements::Announcement;
@@ -15,16 +16,16 @@ use base::{NodeId, Time};
 use broadcast::{LinkId, Output};
 use std::collections::BTreeMap;
 
-/// How a member knows the origin of its settings, from the weakest evidence to the strongest.
+/// The source of a member's origin settings, from the weakest evidence to the strongest.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum Evidence {
-    /// It assumes that its configuration file has not changed.
+    /// The member assumes that its configuration file has not changed.
     #[default]
     File,
-    /// An entry of the log that may be undecided says so, or a quorum of legacy members does.
+    /// The origin is from a possibly uncommitted log entry, or from a quorum of legacy members.
     Log,
-    /// The state of the service says so.
+    /// The origin is from the service's state.
     State,
 }
 
@@ -43,7 +44,7 @@ impl Evidence {
     }
 }
 
-/// What a member announces of its settings, each as `name=value`.
+/// The settings that a member announces, each as `name=value`.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Settings {
     pub(super) file: Vec<String>,
@@ -55,9 +56,10 @@ pub(super) struct Settings {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Agreement {
     pub(super) own: Settings,
-    /// The last entry that was decided when this member started.
+    /// The commit index when this member started.
     decided_at_start: u64,
-    /// The files of legacy members. They outlast connections, which a difference closes at once.
+    /// The file settings of legacy members. They are kept after a disconnect, because a difference
+    /// closes the connection immediately.
     legacy_files: BTreeMap<NodeId, Vec<String>>,
     refuses_legacy: bool,
     /// See [`Replica::take_files_changed`].
@@ -83,8 +85,8 @@ impl Replica {
         &self.settings.own.origin
     }
 
-    /// Sets the origin, which the service has found in its log or its state. Members with another
-    /// one take it over, or close their connections.
+    /// Sets the origin that the service has found in its log or its state. Members with a different
+    /// origin adopt this one or close their connections.
     pub fn set_origin(
         &mut self,
         now: Time,
@@ -113,7 +115,8 @@ impl Replica {
     }
 
     /// The settings in the files of all members of the epoch, this one included; `None` without an
-    /// epoch. A member has none if it is a legacy member, or has just lost its connections.
+    /// epoch. A member's entry is `None` if it is a legacy member, or has just lost its
+    /// connections.
     #[must_use]
     pub fn file_settings(&self) -> Option<BTreeMap<NodeId, Option<&[String]>>> {
         let file = |node: NodeId| match self.announcement_of(node) {
@@ -131,7 +134,7 @@ impl Replica {
         std::mem::take(&mut self.settings.files_changed)
     }
 
-    /// Takes the origin from another member, if that has better evidence.
+    /// Adopts another member's origin if that member has stronger evidence.
     pub(super) fn learn_origin(
         &mut self,
         from: NodeId,
@@ -166,8 +169,10 @@ impl Replica {
         self.tell_all_settings(out);
     }
 
+    /// Checks that another member's settings are compatible with this one's.
+    ///
     /// # Errors
-    /// Why the other member could execute a request in another way than this one.
+    /// The reason why the other member could execute a request differently.
     pub(super) fn check_settings(&self, told: &Announcement) -> Result<(), String> {
         let own = &self.settings.own;
         let origin = match told {
@@ -175,7 +180,8 @@ impl Replica {
                 return Err(TOO_OLD.to_owned());
             }
             Announcement::Legacy(file) => &[file, &self.config.alike[..]].concat(),
-            // It reads this member's origin before any datagram, and takes it or disconnects.
+            // The peer reads this member's origin before any datagram, and adopts it or
+            // disconnects.
             Announcement::Current(settings, _) if settings.evidence < own.evidence => return Ok(()),
             Announcement::Current(settings, _) => &settings.origin,
         };

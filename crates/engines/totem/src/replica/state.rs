@@ -1,11 +1,13 @@
-//! How a member that lacks too much takes another one's state.
+//! State transfer: how a member that is far behind installs another member's snapshot.
 //!
-//! 1. The member writes to its journal where the log will begin; that counts only once the state is
-//!    durable, so a crash leaves either the old log or the whole new state.
-//! 2. The host receives the state on the connection, installs it, and says when it is durable.
-//! 3. The member fetches the entries that were decided meanwhile, piece by piece. The others keep them in
-//!    memory, and go on writing.
-//! 4. The member has all members of the ring report again. Now it lacks little, and takes part.
+//! 1. The member journals where its log will begin. That record takes effect only once the snapshot
+//!    is durable, so a crash leaves either the old log or the whole new state.
+//! 2. The host receives the snapshot on the connection, installs it, and reports when it is
+//!    durable.
+//! 3. The member fetches, in batches, the entries that were committed in the meantime. The other
+//!    members keep those entries in memory and continue to accept writes.
+//! 4. The member asks all members of the ring to report again. It now lacks few entries, and takes
+//!    part in the next epoch.
 
 use super::epochs::Phase;
 use super::message::{Letter, Said, State};
@@ -17,20 +19,20 @@ use replication::Configuration;
 use replication::log::{Entry, Log};
 use std::sync::Arc;
 
-/// A state that is being received, and where the log will go on behind it.
+/// A snapshot that is being received, and the point at which the log will continue after it.
 #[derive(Clone, Debug)]
 pub(super) struct Fetching {
     link: LinkId,
     mark: (u64, u64, base::Zxid),
     configuration: Arc<Configuration>,
-    /// The last time at which bytes of it came.
+    /// When snapshot data last arrived.
     heard: Time,
-    /// Whether all of it has come, and is being written to the disk.
+    /// Whether the whole snapshot has arrived and is being written to disk.
     is_complete: bool,
 }
 
 impl Replica {
-    /// The epoch begins without this member.
+    /// Starts to catch up, because the epoch begins without this member.
     pub(super) fn fall_behind(&mut self, now: Time, owner: NodeId, out: &mut Vec<Output>) {
         self.phase = Phase::Behind(owner);
         self.reads.forget();
@@ -38,7 +40,8 @@ impl Replica {
         self.fetch_due(now, out);
     }
 
-    /// Asks for what this member lacks, if it is behind and no state is coming.
+    /// Requests the missing data if this member is behind and no snapshot transfer is in progress.
+    /// Aborts a transfer that has stalled.
     pub(super) fn fetch_due(&mut self, now: Time, out: &mut Vec<Output>) {
         let limits = self.config.limits;
         if let Some(Fetching { link, heard, is_complete, .. }) = self.fetching {
@@ -57,7 +60,7 @@ impl Replica {
         self.timers.set(Timer::Fetch, now + limits.heartbeat * 5);
     }
 
-    /// Answers [`Letter::Fetch`].
+    /// Responds to [`Letter::Fetch`].
     pub(super) fn send_missing(
         &mut self,
         link: LinkId,
@@ -74,8 +77,8 @@ impl Replica {
         self.send_letter(link, Letter::Entries { first, entries, is_all }, out);
     }
 
-    /// Takes [`Letter::Entries`], unless they answer an earlier question. Once this member has reported
-    /// its log, that must stay as it is.
+    /// Applies [`Letter::Entries`], unless it responds to an outdated request. The log must not
+    /// change once this member has reported it.
     pub(super) fn catch_up(
         &mut self,
         (first, entries, is_all): (u64, Vec<Entry>, bool),
@@ -92,11 +95,12 @@ impl Replica {
         if is_all { self.tell_all(now, &Said::Again) } else { self.fetch_due(now, out) }
     }
 
-    /// Another member needs this one's state. It holds only what is decided, so this member need not take
-    /// part in an epoch: perhaps none can begin before the other has it.
+    /// Sends this member's snapshot to another member. A snapshot includes only committed entries,
+    /// so this member need not be in an epoch. It may be that no epoch can begin until the other
+    /// member has the snapshot.
     fn send_state(&mut self, link: LinkId, out: &mut Vec<Output>) {
         if self.log.committed() == 0 {
-            return; // it asks again
+            return; // the requester will retry
         }
         let (index, epoch, at, configuration) = self.log.sendable(&self.journal);
         let (history, configuration) =
@@ -107,11 +111,11 @@ impl Replica {
         out.push(Output::SendSnapshot { link });
     }
 
-    /// Begins to receive a state.
+    /// Starts to receive a snapshot.
     ///
     /// # Errors
-    /// If this member does not need it. The connection must then be closed, since only the host could
-    /// read the state off it.
+    /// If this member does not need the snapshot. The connection must then be closed, because only
+    /// the host could consume the snapshot's bytes.
     pub(super) fn fetch_state(
         &mut self,
         link: LinkId,
@@ -126,8 +130,8 @@ impl Replica {
         let is_behind = matches!(self.phase, Phase::Behind(_));
         if index <= self.log.committed() || !is_behind {
             if is_behind {
-                // A state that was on its way when all reported has come since, or is lost: the others' logs
-                // may have all that is missing.
+                // A snapshot that was in flight during the reports has since arrived or been lost.
+                // The other members' logs may now have all missing entries.
                 self.tell_all(now, &Said::Again);
             }
             return Err(format!("the state at {index} is not needed"));
@@ -144,21 +148,21 @@ impl Replica {
         Ok(())
     }
 
-    /// Bytes came on a connection, perhaps of the state.
+    /// Records that bytes have arrived on a connection, which may be carrying the snapshot.
     pub(super) fn state_goes_on(&mut self, link: LinkId, now: Time) {
         if let Some(fetching) = self.fetching.as_mut().filter(|f| f.link == link) {
             fetching.heard = now;
         }
     }
 
-    /// The host has received the whole state.
+    /// Records that the host has received the whole snapshot.
     pub(super) fn state_received(&mut self, link: LinkId) {
         if let Some(fetching) = self.fetching.as_mut().filter(|f| f.link == link) {
             fetching.is_complete = true;
         }
     }
 
-    /// The state is installed and durable: the log begins behind it.
+    /// Restarts the log after the snapshot, which is now installed and durable.
     pub(super) fn state_installed(
         &mut self,
         link: LinkId,
@@ -174,8 +178,9 @@ impl Replica {
         self.received(link, rest, now, out);
     }
 
-    /// The host could not use what came, and this member's own state is what it was; or the new state is
-    /// in place of the old one and could not be stored, and then the member cannot go on.
+    /// Handles a rejected snapshot. If the host could not use the data, this member's state is
+    /// unchanged. If the snapshot has already replaced the state but could not be stored, the
+    /// member cannot continue.
     pub(super) fn state_refused(
         &mut self,
         link: LinkId,
@@ -193,7 +198,7 @@ impl Replica {
         self.refuse(link, reason, now, out);
     }
 
-    /// A connection is gone, and with it the rest of a state that was coming on it.
+    /// Handles a lost connection, which aborts any incomplete snapshot transfer on it.
     pub(super) fn state_lost(&mut self, link: LinkId, now: Time, out: &mut Vec<Output>) {
         if self.fetching.take_if(|f| f.link == link && !f.is_complete).is_some() {
             self.fetch_due(now, out);

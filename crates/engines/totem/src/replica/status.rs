@@ -1,4 +1,4 @@
-//! What a replica shows of itself.
+//! The status that a replica reports.
 
 use super::Replica;
 use super::epochs::Phase;
@@ -6,40 +6,40 @@ use crate::ring_id::RingId;
 use base::{NodeId, Zxid};
 use replication::Configuration;
 
-/// What a member does now.
+/// A member's current role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
-    /// It takes part in an epoch, and proposes.
+    /// The member takes part in an epoch and may propose.
     Primary,
-    /// It looks for others, or for their history.
+    /// The member is forming a ring or synchronizing its history.
     Looking,
-    /// Its ring has no quorum.
+    /// The member's ring has no quorum.
     Minority,
-    /// Its disk has failed.
+    /// The member's disk has failed.
     Silent,
 }
 
-/// A member at a moment.
+/// A member's status at one point in time.
 #[derive(Clone, Debug)]
 pub struct Status {
     /// This member.
     pub me: NodeId,
-    /// What it does.
+    /// Its current role.
     pub role: Role,
     /// The installed ring.
     pub ring: RingId,
-    /// Its members.
+    /// The members of that ring.
     pub members: Vec<NodeId>,
-    /// The members that decide, as the log names them.
+    /// The configuration according to the log.
     pub configuration: Configuration,
-    /// The last epoch that it has taken part in.
+    /// The last epoch that this member has taken part in.
     pub epoch: u64,
-    /// The last position that is decided.
+    /// The last committed position.
     pub decided_at: Zxid,
 }
 
 impl Replica {
-    /// The member at this moment. It copies the configuration.
+    /// This member's current status. The call copies the configuration.
     #[must_use]
     pub fn status(&self) -> Status {
         let role = match &self.phase {
@@ -63,28 +63,29 @@ impl Replica {
         }
     }
 
-    /// What its ring has counted.
+    /// The metrics of this member's ring.
     #[must_use]
     pub fn figures(&self) -> crate::Figures {
         *self.ring.figures()
     }
 
-    /// Whether exactly these members decide, by all that this one knows to be decided.
+    /// Whether `members` is exactly the configuration that this member knows to be committed.
     #[must_use]
     pub fn has_members(&self, members: &Configuration) -> bool {
         let (index, configuration) = self.log.configuration();
-        // A removed member may learn of the decision from another member, and not from its log.
+        // A removed member may learn of the commit from another member rather than from its log.
         let is_told = index <= self.members.0 && *self.members.1 == *members;
         is_told || (index <= self.log.committed() && **configuration == *members)
     }
 
-    /// The member that proposes what time brings, while there is an epoch.
+    /// The member that proposes time-driven requests, such as session expiry. `None` outside an
+    /// epoch.
     #[must_use]
     pub fn first_voter(&self) -> Option<NodeId> {
         self.serving_epoch()?.first_voter
     }
 
-    /// The last position that is decided.
+    /// The last committed position.
     #[must_use]
     pub fn decided_at(&self) -> Zxid {
         self.log.committed_at()

@@ -1,4 +1,4 @@
-//! Whole ensembles of replicas.
+//! Tests that run whole ensembles of replicas.
 
 mod crashes;
 mod dialling;
@@ -35,13 +35,13 @@ fn an_item_as_large_as_a_frame_is_applied_behind_small_ones() {
     room.assert_all(&["a", &large, "b"]);
 }
 
-/// Member 2 lacks a packet of member 3, so it does not deliver its own item before the ring breaks.
-/// Member 1 does, and the next ring has it from there.
+/// Member 2 lacks a packet from member 3, so it does not deliver its own item before the ring
+/// breaks. Member 1 does, and supplies the item to the next ring.
 #[test]
 fn an_item_that_only_others_had_when_the_ring_broke_counts_once() {
     let mut room = Room::of(3);
     room.elect();
-    room.propose(3, &["0"]); // the token rests there
+    room.propose(3, &["0"]); // member 3 now holds the token
     room.net.block(3, 2);
     room.propose(3, &["a"]);
     let contexts = room.propose_only(2, &["b", "c"]);
@@ -51,7 +51,7 @@ fn an_item_that_only_others_had_when_the_ring_broke_counts_once() {
             room.arrive(conn, side);
         }
     }
-    room.net.block(1, 2); // it would send the packet again
+    room.net.block(1, 2); // member 1 would retransmit the packet
     room.flow();
     assert_eq!(last(&room, 2), 1);
     room.crash(3);
@@ -113,7 +113,7 @@ fn random_worlds_keep_what_an_engine_promises() {
     }
 }
 
-/// Golden transcripts: `docs/protocols/totem.md` says how to read them.
+/// Golden transcripts. `docs/protocols/totem.md` explains how to read them.
 #[test]
 fn scripts_lead_to_what_they_say() {
     let scripts = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scripts");

@@ -1,4 +1,4 @@
-//! What records and datagrams say, in the words of Totem.
+//! Formats records and datagrams for transcripts, in Totem's terminology.
 
 use crate::message::{Kind, Message, Packet};
 use crate::packing::Assembly;
@@ -33,7 +33,7 @@ pub(crate) fn recorded(record: &Record) -> String {
     }
 }
 
-/// What a message on a connection says, if it is worth a line.
+/// Formats a message on a connection. `None` if transcripts omit it.
 pub(crate) fn said(letter: &Letter) -> Option<String> {
     match letter {
         Letter::Hello { .. }
@@ -51,7 +51,7 @@ pub(crate) fn said(letter: &Letter) -> Option<String> {
     }
 }
 
-/// What a datagram of the ring says, if it is worth a line.
+/// Formats a datagram of the ring. `None` if transcripts omit it.
 pub(crate) fn datagram_of_ring(message: &Message) -> Option<String> {
     Some(match message {
         Message::Packet(packet) => format!("Packet {}: {}", packet.seq, contents(packet)),

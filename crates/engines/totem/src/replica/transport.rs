@@ -1,14 +1,14 @@
-//! How the ring's datagrams travel: by UDP where both members have it, and else by their connection.
+//! The transport of the ring's datagrams: UDP if both members offer it, otherwise their connection.
 //!
-//! Members always have connections, for greetings, states and the sessions that live. On them each
-//! member offers UDP, and repeats the offer as long as its port is open. Two members use UDP while they
-//! make the same offer, so operators can change the transport one server at a time.
+//! Members always have connections, for greetings, snapshots and session reports. Each member
+//! offers UDP on them, and repeats the offer as long as its port is open. Two members use UDP while
+//! their offers match, so operators can change the transport with a rolling restart.
 //!
-//! Invariant: a datagram by UDP counts only while offers of its sender arrive. Otherwise a member with
-//! other settings or another history could get into the ring, and the sessions of a member whose
-//! connections stand still would expire while it serves them.
+//! Invariant: a UDP datagram is accepted only while its sender's offers keep arriving. Otherwise a
+//! member with different settings or a different history could join the ring, and the sessions of a
+//! member with stalled connections would expire while it still serves them.
 //!
-//! By UDP a datagram begins with the id of its sender: 8 bytes, the least significant first.
+//! A UDP datagram starts with the sender's id: 8 bytes, little-endian.
 
 use super::config::Transport;
 use super::message::Letter;
@@ -20,18 +20,18 @@ use bytes::Bytes;
 use replication::Message;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The port for UDP. It has the same address as that for connections.
+/// The UDP port. It has the same address as the port for connections.
 pub const DATAGRAMS: Channel = Channel::datagrams(0);
 
-/// The links of the port for UDP.
+/// The links of the UDP port.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Udp {
-    /// Brings what anybody sends; `None` while the port is not open.
+    /// The link that receives from all senders; `None` while the port is closed.
     inlet: Option<LinkId>,
     outlets: BTreeMap<To, Outlet>,
-    /// When each member last made the same offer as this one.
+    /// When each member last sent an offer that matches this member's.
     offers: BTreeMap<NodeId, Time>,
-    /// How many outlets were dialled.
+    /// The number of outlets (outgoing links) dialled so far.
     dialled: u64,
 }
 
@@ -52,18 +52,19 @@ impl Udp {
         self.inlet == Some(link)
     }
 
-    /// If this is an outlet, the next offer has it dialled again.
+    /// Forgets a failed outlet. The next offer dials it again.
     pub(super) fn down(&mut self, link: LinkId) {
         self.outlets.retain(|_, outlet| outlet.link != link);
     }
 
-    /// The member has gone, or makes another offer.
+    /// Forgets a member that has disconnected or changed its offer.
     pub(super) fn forget(&mut self, node: NodeId, out: &mut Vec<Output>) {
         self.offers.remove(&node);
         self.hang_up(node, out);
     }
 
-    /// The member may have moved behind its name: its next offer has the name looked up again.
+    /// Closes the outlet to a member whose IP address may have changed. Its next offer resolves the
+    /// name again.
     pub(super) fn hang_up(&mut self, node: NodeId, out: &mut Vec<Output>) {
         if let Some(Outlet { link, .. }) = self.outlets.remove(&To::Member(node)) {
             out.push(Output::Close { link });
@@ -101,7 +102,7 @@ impl Replica {
         }
     }
 
-    /// The port for UDP is open, or an outlet has its address.
+    /// Handles the opening of the UDP port, or an outlet whose address has been resolved.
     pub(super) fn udp_up(&mut self, link: LinkId, now: Time, out: &mut Vec<Output>) {
         if link.is_accepted() {
             self.udp.inlet = Some(link);
@@ -111,7 +112,7 @@ impl Replica {
         }
     }
 
-    /// What this member offers, in the form of a setting.
+    /// This member's UDP offer, formatted as a setting.
     pub(super) fn offer(&self) -> Option<String> {
         self.udp.inlet?;
         match &self.config.transport {
@@ -130,7 +131,7 @@ impl Replica {
         }
     }
 
-    /// A member has told its settings, which agree with those here. Its offer may be among them.
+    /// Handles the UDP offer, if any, in a member's compatible announcement.
     pub(super) fn take_offer(
         &mut self,
         from: NodeId,
@@ -144,7 +145,8 @@ impl Replica {
         if self.udp.offers.insert(from, now).is_none()
             && let Some(link) = self.links.either(from)
         {
-            // The last offer may have come before its port was open, and it would drop what follows.
+            // This member's last offer may have arrived before the peer's port was open. Without a
+            // new offer, the peer would drop the following datagrams.
             self.tell_settings(link, out);
         }
         if let Transport::Group(address) = &self.config.transport {
@@ -155,7 +157,7 @@ impl Replica {
         }
     }
 
-    /// A datagram has come by UDP.
+    /// Handles a datagram received over UDP.
     pub(super) fn udp_received(&mut self, bytes: &Bytes, now: Time) {
         let Some((from, datagram)) = bytes.split_first_chunk() else { return };
         let from = NodeId(u64::from_le_bytes(*from));
@@ -176,15 +178,15 @@ impl Replica {
         self.send_each(members, datagram, out);
     }
 
-    /// Sends a datagram to all whom this member can reach. It takes the way of tokens, and never that to
-    /// the group: members that agree on a ring must be able to pass its token.
+    /// Sends a datagram to all connected members. It takes the same path as tokens and is never
+    /// multicast, because members that agree on a ring must be able to pass its token.
     pub(super) fn announce(&mut self, datagram: &Bytes, out: &mut Vec<Output>) {
         if !self.pace.is_withdrawn() {
             self.send_each(self.connected(), datagram, out);
         }
     }
 
-    /// Each form of the frame is made once for all.
+    /// Sends a datagram to each of these nodes. Each form of the frame is encoded only once.
     pub(super) fn send_each(
         &mut self,
         nodes: impl IntoIterator<Item = NodeId>,
@@ -219,10 +221,11 @@ impl Replica {
     }
 }
 
-/// Outlets are numbered from here on, far from the numbers of connections.
+/// The start of the outlet ids, far from the ids of connections.
 const OUTLETS_FROM: u64 = 1 << 62;
-/// An offer lasts until so many more should have come.
+/// An offer expires after this many offer intervals without a repetition.
 const OFFERS_MISSED_MAX: u32 = 4;
-/// Longer datagrams take the connection, such as packets of a member without UDP that are sent again.
-/// With the id, the seal and the headers of IPv6 this fills an Ethernet frame.
+/// The maximum size of a datagram sent over UDP. With the sender id, the encryption overhead and
+/// the IPv6 headers, it fills an Ethernet frame. Larger datagrams use the connection, for example
+/// retransmitted packets of a member without UDP.
 const UDP_MAX: usize = 1388;

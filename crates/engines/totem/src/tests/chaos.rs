@@ -1,18 +1,18 @@
-//! Random worlds: a seed chooses which faults there are, and when. In the end they stop, and all
-//! members must come together.
+//! Randomized simulations: a seed chooses the faults and their timing. The faults eventually stop,
+//! and all members must then form one ring.
 
 use super::ms;
 use super::world::{Manners, World};
 use std::time::Duration;
 
-/// `TOTEM_SEEDS` says how many worlds run, and `TOTEM_SEED` which is the first one.
+/// `TOTEM_SEEDS` sets the number of simulations, and `TOTEM_SEED` the first seed.
 #[test]
 fn random_worlds_keep_what_the_protocol_promises() {
     let number = |name| std::env::var(name).ok().and_then(|text| text.parse().ok());
     let first = number("TOTEM_SEED");
     let count = number("TOTEM_SEEDS").unwrap_or(if first.is_some() { 1 } else { SEEDS });
     for seed in (first.unwrap_or(0)..).take(count as usize) {
-        println!("TOTEM_SEED={seed}"); // shown if it fails
+        println!("TOTEM_SEED={seed}"); // shown if the test fails
         chaos(seed);
     }
 }
@@ -64,7 +64,7 @@ fn chaos(seed: u64) {
             world.start(node);
         }
     }
-    // Some may have to wait until the others let them in again.
+    // Some members may have to wait until their bans expire.
     let quiet = world.timing.quarantine + Duration::from_secs(10);
     world.run_until(quiet, |world| world.is_whole());
     world.run(Duration::from_secs(2));
@@ -73,5 +73,5 @@ fn chaos(seed: u64) {
     world.ends();
 }
 
-/// What the gate runs.
+/// The default number of seeds.
 const SEEDS: u64 = 800;

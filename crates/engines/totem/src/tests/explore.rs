@@ -1,6 +1,7 @@
-//! Every way in which a small world can go: three members, two messages, and a few faults at any
-//! moment. What is on its way arrives in the order in which it was sent, unless it is late: that is a
-//! fault, too. So the number of faults is the bound, and all worlds within it are tried to their ends.
+//! Exhaustive exploration of a small system: three members, two messages, and a few faults at any
+//! moment. Datagrams arrive in sending order unless one is delayed, which also counts as a fault.
+//! The number of faults thus bounds the search, and every execution within the bound is run to its
+//! end.
 
 use super::judge::{Judge, Name};
 use super::world::id;
@@ -16,7 +17,7 @@ struct Faults {
     lost: u8,
     late: u8,
     crashes: u8,
-    /// Whether closed ports are noticed.
+    /// Whether closed ports are detected.
     tells_closed: bool,
 }
 
@@ -32,13 +33,13 @@ struct Small {
     members: Vec<Option<Ring>>,
     queue: VecDeque<Happening>,
     judge: Judge,
-    /// Whether members have disks, which write at once.
+    /// Whether members have disks. Writes complete immediately.
     stores: bool,
     faults: Faults,
 }
 
 impl Small {
-    /// Three members in one ring, two of which have just got a message.
+    /// Three members in one ring, two of which have just been given a message to send.
     fn new(stores: bool, faults: Faults) -> Small {
         let (members, queue) = (vec![None; MEMBERS], VecDeque::new());
         let (now, judge) = (Time::from_millis(1), Judge::new(MEMBERS));
@@ -65,7 +66,7 @@ impl Small {
         let Some(ring) = &mut self.members[node] else { return };
         let mut out = Vec::new();
         ring.handle(self.now, input, &mut out);
-        ring.figures = Figures::default(); // they make no difference
+        ring.figures = Figures::default(); // metrics must not distinguish states
         self.perform(node, out);
     }
 
@@ -89,7 +90,7 @@ impl Small {
                 Output::Confirmed { .. } | Output::Event(_) => {}
                 Output::Transitional { members } => self.judge.transitional(node, &members),
                 Output::Regular { ring, members } => {
-                    brought = None; // by the last ring
+                    brought = None; // it belonged to the previous ring
                     self.judge.regular(node, ring, &members);
                 }
             }
@@ -108,8 +109,7 @@ impl Small {
         }
     }
 
-    /// The next datagram arrives. If there is none, time passes until somebody has waited for long
-    /// enough.
+    /// Delivers the next datagram. If there is none, advances time to the next deadline.
     fn go_on(&mut self) {
         match self.queue.pop_front() {
             Some(Happening::Datagram { from, to, datagram }) => {
@@ -125,7 +125,7 @@ impl Small {
         }
     }
 
-    /// Whether all that are left are in one ring, and have nothing more to do.
+    /// Whether all surviving members are in one ring and idle.
     fn is_at_rest(&self) -> bool {
         let mut left = (0..MEMBERS).filter(|node| self.members[*node].is_some());
         let count = left.clone().count();
@@ -138,7 +138,7 @@ impl Small {
         self.queue.is_empty() && is_held && left.all(rests)
     }
 
-    /// What else than the next thing may happen now.
+    /// The states that result from each fault that can occur now.
     fn faults(&self) -> Vec<Small> {
         let mut worlds = Vec::new();
         let Faults { lost, late, crashes, tells_closed } = self.faults;
@@ -171,7 +171,8 @@ impl Small {
     }
 }
 
-/// Tries all worlds with so many faults; returns how many states there are, and ends.
+/// Explores all executions with at most these faults. Returns the number of states and of final
+/// states.
 fn explore(stores: bool, faults: Faults) -> (usize, usize) {
     let (mut seen, mut ends) = (BTreeSet::new(), 0);
     let mut worlds = vec![Small::new(stores, faults)];
@@ -193,7 +194,7 @@ fn explore(stores: bool, faults: Faults) -> (usize, usize) {
     (seen.len(), ends)
 }
 
-/// `TOTEM_DEEP` has more faults come together. That takes minutes.
+/// `TOTEM_DEEP` combines more faults, which takes minutes.
 #[test]
 fn all_worlds_with_few_faults_keep_what_the_protocol_promises() {
     let all = [(1, 1, 1, true), (1, 0, 1, false)];

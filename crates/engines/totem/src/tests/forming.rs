@@ -1,4 +1,4 @@
-//! How rings begin, whatever is lost and whoever falls meanwhile.
+//! Ring formation despite lost datagrams and crashing members.
 
 use super::ms;
 use super::world::{Fate, World, id};
@@ -69,10 +69,10 @@ fn pitfall_1_no_two_runs_make_rings_with_the_same_name() {
     for _ in 0..20 {
         world.start(0);
         world.run(ms(250));
-        assert!(world.is_whole()); // the judge knows the last name
+        assert!(world.is_whole()); // the checker remembers the last ring id
         world.kill(0);
     }
-    // Before the number is on the disk there is no ring, however long that takes.
+    // No ring forms until the ring number is durable, however long that takes.
     let mut world = World::new(1, 1);
     world.manners.disk = ms(5000);
     world.start(0);
@@ -82,7 +82,7 @@ fn pitfall_1_no_two_runs_make_rings_with_the_same_name() {
     assert!(world.is_whole(), "{:?}", world.rings());
 }
 
-/// A world whose three members are about to make the ring that a fourth has come for.
+/// Three members that are about to form a new ring with a fourth, which has just started.
 fn with_a_new_member() -> World {
     let mut world = World::new(4, 1);
     (0..3).for_each(|node| world.start(node));
@@ -124,7 +124,8 @@ fn s18_s19_if_a_commit_token_is_gone_the_next_ring_has_a_larger_number() {
 #[test]
 fn a_second_copy_of_a_commit_token_does_not_begin_the_ring_early() {
     let mut world = with_a_new_member();
-    // The representative gets the token back twice; the next member still waits for the second round.
+    // The representative gets the token back twice, while the next member still waits for the
+    // second rotation.
     let mut count = 0;
     world.filter = Some(Box::new(move |from, to, message| {
         if let Message::Token(token) = message {
@@ -152,7 +153,7 @@ fn s20_s21_any_member_may_fall_while_a_ring_begins() {
         for (node, tells_closed) in (0..4).flat_map(|node| [(node, true), (node, false)]) {
             let mut world = with_a_new_member();
             world.manners.tells_closed = tells_closed;
-            // The others have packets that some lack, so the recovery takes its time.
+            // One member lacks some packets, so recovery takes a while.
             world.lose(20, |_, to, message| to == 2 && matches!(message, Message::Packet(_)));
             assert!(world.run_until(ms(100), |world| phase(world.member(node))));
             world.kill(node);
@@ -166,7 +167,8 @@ fn s20_s21_any_member_may_fall_while_a_ring_begins() {
 #[test]
 fn s22_a_ring_may_break_when_only_one_member_has_installed_it() {
     for tells_closed in [true, false] {
-        // Either the first one that is there falls, or one that is not yet.
+        // The crashing member is either the first to install the ring, or one that has not
+        // installed it yet.
         for falls in 0..4 {
             let mut world = with_a_new_member();
             world.manners.tells_closed = tells_closed;

@@ -1,4 +1,4 @@
-//! Checks what members deliver against what extended virtual synchrony promises.
+//! Checks the members' deliveries against the guarantees of extended virtual synchrony.
 
 use super::world::id;
 use crate::{Delivery, RingId};
@@ -6,12 +6,13 @@ use base::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-/// A message: who has sent it, in which of its runs, and its number there.
+/// Identifies a message: its sender, the sender's run, and its number in that run.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct Name(pub(super) u64, pub(super) u64, pub(super) u64);
 
 impl Name {
-    /// The message with this name. Its size is in it, so that a lost or doubled part is noticed.
+    /// The message with this name. It includes its size, so that a lost or duplicated fragment is
+    /// detected.
     pub(super) fn text(self, size: usize) -> Vec<u8> {
         let mut text = format!("{}.{}.{}.{size}/", self.0, self.1, self.2).into_bytes();
         text.resize(text.len() + size, b'x');
@@ -35,29 +36,30 @@ impl fmt::Debug for Name {
     }
 }
 
-/// The packet that ends a message, and its number among those that the packet ends.
+/// The packet that completes a message, and the message's index among those that the packet
+/// completes.
 type Place = (u64, usize);
 
-/// How a member leaves a ring.
+/// A member's transitional configuration when it leaves a ring.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Farewell {
     /// The members that stay together.
     members: Vec<NodeId>,
-    /// How many messages came before.
+    /// The number of messages delivered before it.
     after: usize,
-    /// What was known to be safe.
+    /// The safe mark at that point.
     safe: u64,
 }
 
-/// What one run of a member has delivered.
+/// The deliveries of one run of a member.
 #[derive(Clone, Debug, Default, Hash)]
 struct Life {
     ring: RingId,
     members: Vec<NodeId>,
     farewell: Option<Farewell>,
-    /// In the present ring.
+    /// The messages delivered in the current ring.
     here: Vec<Name>,
-    /// In all.
+    /// The messages delivered in all rings.
     all: BTreeSet<Name>,
     sent: Vec<Name>,
     place: Option<Place>,
@@ -67,36 +69,38 @@ struct Life {
 #[derive(Clone, Debug, Default, Hash)]
 pub(super) struct Judge {
     lives: Vec<Life>,
-    /// The ring that each node has installed last, in whatever run.
+    /// The ring that each node installed last, in any of its runs.
     newest: Vec<RingId>,
     members: BTreeMap<RingId, Vec<NodeId>>,
-    /// The message at each place of each ring, whoever has delivered it.
+    /// The message at each position of each ring, as delivered by any member.
     places: BTreeMap<RingId, BTreeMap<Place, Name>>,
-    /// The messages of each ring that were delivered before it broke: nothing is left out of them.
+    /// The messages that each ring delivered before it broke. This sequence has no gaps.
     order: BTreeMap<RingId, Vec<(Place, Name)>>,
-    /// What was delivered between two rings by those who have installed both.
+    /// The deliveries between two rings, by the members that installed both.
     between: BTreeMap<(RingId, RingId), (Vec<Name>, Farewell)>,
-    /// The most that anybody has called safe in each ring.
+    /// The highest safe mark that any member has reported in each ring.
     safe: BTreeMap<RingId, u64>,
-    /// How many messages those who have left a ring had delivered in it before it broke.
+    /// For each member that has left a ring, the number of messages that it delivered before the
+    /// ring broke.
     left: BTreeMap<RingId, Vec<(usize, usize)>>,
-    /// What the sender of a message had delivered: its ring, and how much of it.
+    /// The causal history of each message: its sender's ring, and the number of messages that the
+    /// sender had delivered in it.
     causes: BTreeMap<Name, (RingId, usize)>,
     gone: BTreeMap<RingId, Vec<Gone>>,
     questions: BTreeMap<u64, Question>,
     pub(super) delivered: usize,
 }
 
-/// A member that has left a ring, with whom it was together then, and what it had delivered there.
+/// A member that has left a ring, its transitional configuration, and its deliveries in that ring.
 type Gone = (NodeId, Vec<NodeId>, BTreeSet<Name>);
 
-/// What was true when a member was asked whether its ring is whole.
+/// The state at the time when a member was asked to confirm its ring.
 #[derive(Clone, Debug, Hash)]
 struct Question {
     ring: RingId,
-    /// Whether one of its members was in a later one already.
+    /// Whether one of the ring's members was already in a later ring.
     is_broken: bool,
-    /// How many of its messages anybody had delivered.
+    /// The largest number of the ring's messages that any member had delivered.
     delivered: usize,
 }
 
@@ -127,7 +131,7 @@ impl Judge {
 
     pub(super) fn confirms(&self, node: usize, number: u64) {
         let (life, question) = (&self.lives[node], &self.questions[&number]);
-        // If the ring has changed since the question, the later one is whole.
+        // If the ring has changed since the request, the confirmation is for the later ring.
         if life.ring == question.ring {
             assert!(!question.is_broken, "node {node} answers for {}, which is broken", life.ring);
             assert!(life.here.len() >= question.delivered, "node {node} lacks what others had");
@@ -139,12 +143,12 @@ impl Judge {
         names.iter().all(|name| self.lives[node].all.contains(name))
     }
 
-    /// Which of these a member has delivered.
+    /// How many of these messages a member has delivered.
     pub(super) fn count(&self, node: usize, names: &[Name]) -> usize {
         names.iter().filter(|name| self.lives[node].all.contains(name)).count()
     }
 
-    /// Whether the member knows that all that it has delivered is safe.
+    /// Whether the member knows that all its delivered messages are safe.
     pub(super) fn is_all_safe(&self, node: usize) -> bool {
         let life = &self.lives[node];
         life.place.is_none_or(|(seq, _)| seq <= life.safe)
@@ -157,8 +161,8 @@ impl Judge {
         assert_eq!(name.0, delivery.sender.0, "a message has the wrong sender");
         assert!(life.members.contains(&delivery.sender), "{name:?} is of no member");
 
-        // A place names one message, and all go through the places in the same direction. So the order
-        // is the same for all, those included that are not together any more.
+        // Each position holds one message, and all members deliver positions in increasing order.
+        // The order is therefore the same for all members, even across partitions.
         let place = match life.place {
             Some((seq, number)) if seq == delivery.seq => (seq, number + 1),
             last => {
@@ -187,20 +191,20 @@ impl Judge {
         self.delivered += 1;
     }
 
-    /// How many messages of a ring end in the packets up to this one.
+    /// The number of a ring's messages that are completed by the packets up to `seq`.
     fn messages(&self, ring: RingId, seq: u64) -> usize {
         let order = self.order.get(&ring);
         order.map_or(0, |order| order.partition_point(|((packet, _), _)| *packet <= seq))
     }
 
-    /// The last packet up to this one that has ended a message in the ring of a member.
+    /// The last packet up to `seq` that completed a message in the member's ring.
     pub(super) fn last_message(&self, node: usize, seq: u64) -> Option<u64> {
         let ring = self.lives[node].ring;
         let last = self.messages(ring, seq).checked_sub(1)?;
         Some(self.order[&ring][last].0.0)
     }
 
-    /// What is safe, everybody has who does not crash.
+    /// Checks that every member that does not crash has the safe messages.
     pub(super) fn safe(&mut self, node: usize, seq: u64) {
         let life = &mut self.lives[node];
         let ring = life.ring;
@@ -238,8 +242,8 @@ impl Judge {
             let farewell = life.farewell.take().expect("a ring is left before the next one begins");
             let is_in = |member: &NodeId| members.contains(member);
             assert!(farewell.members.iter().all(is_in), "{farewell:?} goes to {members:?}");
-            // What one delivers when it leaves a ring, those deliver that were with it then, even if they
-            // go on without it.
+            // The messages that a member delivers before it leaves a ring must also be delivered by
+            // the members of its transitional configuration, even if they continue without it.
             let (me, mine) = (id(node), life.here.iter().copied().collect::<BTreeSet<Name>>());
             let gone = self.gone.entry(life.ring).or_default();
             for (other, together, theirs) in gone.iter() {
@@ -261,7 +265,8 @@ impl Judge {
         *life = Life { ring, members: members.to_vec(), all, sent, ..Life::default() };
     }
 
-    /// A member that runs on has delivered all that it has sent, and knows that all have it.
+    /// Checks that a surviving member has delivered all its own messages, and knows that they are
+    /// safe.
     pub(super) fn ends(&self, node: usize) {
         let life = &self.lives[node];
         let missing = life.sent.iter().find(|name| !life.all.contains(*name));

@@ -1,5 +1,5 @@
-//! A member that says what no member may. The others need not make sense of it, but must not fall over,
-//! take memory without a limit, or be lost for those that are well.
+//! A faulty member that violates the protocol. The others need not make sense of its messages, but
+//! they must not crash, use unbounded memory, or become unavailable to healthy members.
 
 use crate::frames::MEMBERS_MAX;
 use crate::message::{Commit, Mark, Message, Packet, Past, Token};
@@ -10,7 +10,7 @@ use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// What the liar says to something that it has heard: what a member could say, and now and then not.
+/// The faulty member's response to a received message: usually plausible, occasionally invalid.
 fn answer(rng: &mut Rng, me: NodeId, liar: NodeId, heard: Message) -> Bytes {
     let odd = rng.one_in(8);
     let number = |rng: &mut Rng, good: u64| match rng.below(12) {

@@ -1,4 +1,4 @@
-//! Packets that are lost, and what all have: on their way, in memory and on the disks.
+//! Packet loss, and the tracking of which packets all members have received and stored.
 
 use super::judge::Name;
 use super::ms;
@@ -37,8 +37,8 @@ fn s09_a_packet_that_only_its_sender_has_is_sent_again() {
     assert_eq!((resent, world.member(1).figures().rings), (1, 1));
 }
 
-/// A ring in which all lack a packet of node 0, and have one of each other node behind it. Returns its
-/// name, and theirs.
+/// A ring in which the other members lack a packet from node 0, but have one later packet from each
+/// other node. Returns the names of the missing message and of the later ones.
 fn with_a_gap() -> (World, Vec<Name>, Vec<Vec<Name>>) {
     let mut world = World::together(5, 1);
     world.lose(usize::MAX, |from, _, message| from == 0 && is_packet(message));
@@ -75,7 +75,7 @@ fn s22_what_one_has_delivered_behind_a_gap_the_others_deliver_without_it() {
     let first = (1..5).find(|node| is_there(&world, *node)).unwrap();
     assert!((1..5).all(|node| node == first || !is_there(&world, node)));
     world.split(&[first]);
-    world.lose_all_of(first); // the token is on its way, and would have the others install the ring, too
+    world.lose_all_of(first); // the token in flight would let the others install the ring
     world.run(ms(1000));
     assert!(world.is_ring(&[first]), "{:?}", world.rings());
     for node in 1..5 {
@@ -95,7 +95,7 @@ fn s11_a_member_that_lacks_more_than_a_token_may_ask_for_gets_all_of_it() {
     world.ends();
 }
 
-/// A member that the others go on without, and that they let in again when it is well.
+/// Asserts that the other members expel a faulty member, and readmit it once it has recovered.
 fn is_expelled_and_comes_back(mut world: World, ill: usize) {
     let others: Vec<usize> = (0..3).filter(|node| *node != ill).collect();
     let names = world.send(others[0], 10, 1200);
@@ -103,7 +103,7 @@ fn is_expelled_and_comes_back(mut world: World, ill: usize) {
     assert!(world.is_ring(&others), "{:?}", world.rings());
     let has_said = |event: &(_, Event)| event.1 == Event::Expelled { node: id(ill) };
     assert!(world.events.iter().any(has_said));
-    world.run(ms(50)); // until all is safe among those that are left
+    world.run(ms(50)); // until all is safe among the remaining members
     assert!(others.iter().all(|node| world.judge.has(*node, &names)));
     others.iter().for_each(|node| assert!(world.judge.is_all_safe(*node)));
     let rings = world.member(others[0]).figures().rings;
@@ -147,7 +147,7 @@ fn pitfall_5_large_packets_that_never_arrive_cost_no_more_than_their_share() {
 #[test]
 fn s36_what_one_member_may_lack_nobody_calls_safe() {
     let mut world = World::together(3, 1);
-    // After the first rotation with the message, some know that all have it, and no more.
+    // Member 2 never receives the message, so the others deliver it but must not consider it safe.
     world.lose(usize::MAX, |_, to, message| to == 2 && is_packet(message));
     let names = world.send(0, 1, 10);
     world.run(ms(50));
@@ -169,7 +169,7 @@ fn s37_what_one_member_has_called_safe_the_others_deliver_before_they_part() {
         world.split(&[node]);
         world.run(ms(1000));
         assert!(world.is_ring(&[node]), "{:?}", world.rings());
-        // The judge knows who has called it safe, and looks at what the others have delivered.
+        // The checker knows which member reported it safe, and verifies the others' deliveries.
         assert!((0..3).all(|other| world.judge.has(other, &names)));
     }
 }
@@ -213,7 +213,7 @@ fn s43_a_slow_disk_holds_up_only_what_is_to_be_safe() {
 fn s44_a_member_whose_disk_stands_still_is_left_out_even_if_the_others_are_busy() {
     let mut world = World::new(3, 1);
     (world.stores, world.dead_disk) = (true, Some(2));
-    // Some packets are always on their way when the token comes.
+    // Some packets are always in flight when the token arrives.
     world.manners.jitter = Duration::from_micros(200);
     (0..3).for_each(|node| world.start(node));
     world.run(ms(500));

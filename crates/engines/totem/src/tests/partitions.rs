@@ -1,4 +1,4 @@
-//! Networks that break, in all kinds of ways, and members that stand still or leave.
+//! Network partitions of all kinds, and members that pause or leave.
 
 use super::ms;
 use super::world::{Fate, World};
@@ -6,8 +6,8 @@ use crate::Event;
 use crate::message::Message;
 use std::time::Duration;
 
-/// Runs for so long with some messages now and then; returns for how much of the time each of some
-/// nodes was in a ring of all of them, in percent.
+/// Runs for `time` with occasional messages. Returns the percentage of the time during which all of
+/// `nodes` were in the same operational ring.
 fn share_together(world: &mut World, nodes: &[usize], time: Duration) -> u32 {
     let step = ms(5);
     let steps = u32::try_from(time.as_millis() / step.as_millis()).unwrap();
@@ -81,7 +81,7 @@ fn s27_three_parts_come_together_one_after_the_other() {
 
 #[test]
 fn s28_a_node_that_is_heard_and_hears_nobody_does_not_disturb_the_others() {
-    // Node 3 is heard by all, or by one only.
+    // Datagrams from node 3 reach all other nodes, or only one.
     for heard in [vec![0, 1, 2], vec![1]] {
         let mut world = World::together(4, 1);
         for node in 0..3 {

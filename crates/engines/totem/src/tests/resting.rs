@@ -1,11 +1,11 @@
-//! A token that rests with the member that sends alone.
+//! Token holding by a sole sender.
 
 use super::ms;
 use super::world::{Fate, World};
 use crate::message::Message;
 use std::time::Duration;
 
-/// Members with disks. Node 1 has sent last, and the token rests there.
+/// Members with disks. Node 1 sent last and holds the token.
 fn resting() -> World {
     let mut world = World::new(3, 1);
     world.stores = true;
@@ -28,7 +28,7 @@ fn s17_who_sends_alone_need_not_pass_the_token_on() {
     let before = rotations(&world);
     for _ in 0..100 {
         let names = world.send(1, 1, 10);
-        // A way to the others, their disks, a way back, and one more to say so.
+        // One hop to the others, their disk writes, one hop back, and one more for the safe mark.
         world.run(Duration::from_micros(400));
         assert!((0..3).all(|node| world.judge.has(node, &names) && world.judge.is_all_safe(node)));
     }

@@ -1,9 +1,9 @@
-//! How members share what the network can take.
+//! Flow control: how members share the network's capacity.
 
 use super::ms;
 use super::world::World;
 
-/// The most that all members together have sent in one rotation, in bytes.
+/// The largest number of bytes that all members together have sent in one rotation.
 fn most(world: &World, members: usize) -> usize {
     world.visits.windows(members).map(|visits| visits.iter().sum()).max().unwrap_or(0)
 }

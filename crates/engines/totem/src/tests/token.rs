@@ -1,4 +1,4 @@
-//! The token: lost, late, doubled, slow, and kept while nobody needs it.
+//! The token: lost, delayed, duplicated, slow, and held while idle.
 
 use super::ms;
 use super::world::{Fate, World};
@@ -11,7 +11,7 @@ fn is_token(_: usize, _: usize, message: &Message) -> bool {
     matches!(message, Message::Token(_))
 }
 
-/// All members, in the ring that they had when the test began.
+/// Whether all members are still in the ring that they had when the test began.
 fn is_undisturbed(world: &World) -> bool {
     let rings = |node| world.member(node).figures().rings;
     world.is_whole() && (0..world.hosts.len()).all(|node| rings(node) == 1)
@@ -109,7 +109,7 @@ fn s07_a_token_that_arrives_after_its_copy_is_ignored() {
 fn s15_a_member_that_falls_with_the_token_before_it_sends_takes_only_its_own_messages() {
     let mut world = World::together(3, 1);
     world.lose(usize::MAX, |_, to, message| to == 0 && is_token(0, 0, message));
-    world.run(ms(60)); // the idle token is on its way to it
+    world.run(ms(60)); // the idle token is on its way to node 0
     let gone = world.send(0, 5, 10);
     let names = world.send(1, 5, 10);
     world.run(ms(10));
@@ -165,14 +165,14 @@ fn s17_an_idle_ring_rests_and_yet_takes_a_message_at_once() {
 fn s17_a_message_never_waits_for_a_ring_that_rests() {
     let mut world = World::together(3, 1);
     for number in 0..300 {
-        // At each moment of the one rotation that an idle token makes now and then.
+        // Covers every moment of the occasional rotation of an idle token.
         world.run(ms(100));
         let rests = |world: &World| (0..3).any(|node| world.member(node).held.is_some());
         assert!(world.run_until(ms(100), rests) && world.run_until(ms(100), |world| !rests(world)));
         world.run(Duration::from_micros(number % 150));
         let node = number as usize % 3;
         let names = world.send(node, 1, 10);
-        // Whoever asks gets the token for others, too.
+        // One member's request for the token also brings it to the others.
         let question = (number % 2 == 0).then(|| world.ask((node + 1) % 3));
         world.run(Duration::from_micros(500));
         assert!((0..3).all(|node| world.judge.has(node, &names)), "sent by {node}");
@@ -185,7 +185,8 @@ fn s17_a_message_never_waits_for_a_ring_that_rests() {
 fn a_ring_is_whole_only_if_the_token_has_gone_round_since_the_question() {
     for from in 0..3 {
         let mut world = World::together(3, 1);
-        // The token is on its way to the one that is asked, and the others go on without it.
+        // The token is on its way to the confirming member, and the others continue without that
+        // member.
         let comes = |world: &World| world.member(from).passed == world.now;
         world.run_until(ms(100), comes);
         world.run(Duration::from_micros(90));
@@ -245,7 +246,7 @@ fn pitfall_10_a_token_of_an_older_ring_with_the_same_members_is_ignored() {
     assert!(world.judge.has(2, &names));
 }
 
-/// Numbers have 64 bits, so none wraps where those of other rings do.
+/// Sequence and hop numbers have 64 bits, so they do not wrap where 32-bit ones would.
 #[test]
 fn s12_s13_packets_and_hops_count_on_beyond_31_and_32_bits() {
     for bound in [1_u64 << 31, 1 << 32] {

@@ -9,7 +9,7 @@ use std::fmt::Write as _;
 use std::path::Path;
 use std::rc::Rc;
 
-/// What is sent from now on, one line each; `fate` decides what becomes of it.
+/// Records every datagram sent from now on, one per line. `fate` decides whether each one arrives.
 fn record(
     world: &mut World,
     mut fate: impl FnMut(usize, usize, &Message) -> Fate + 'static,

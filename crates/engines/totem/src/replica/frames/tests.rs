@@ -1,4 +1,4 @@
-//! Properties of the replicas' messages as bytes.
+//! Property tests for the encoding of the replicas' messages.
 
 use super::{Letter, Members, Report, Said, State, reread};
 use base::{NodeId, Rng, Zxid};
@@ -7,7 +7,7 @@ use bytes::Bytes;
 use replication::log::{Entry, Payload};
 use replication::{Configuration, Message};
 
-/// One message of each kind, with random fields. Each must come out as it went in.
+/// Encodes one message of each kind, with random fields, and asserts that each round-trips.
 fn bodies(rng: &mut Rng) -> Vec<Vec<u8>> {
     let [epoch, index, history] = [(); 3].map(|()| rng.next_u64() >> rng.between(1, 63));
     let item: Bytes = (0..rng.below(20)).map(|_| rng.next_u64() as u8).collect();

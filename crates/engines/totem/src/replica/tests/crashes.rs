@@ -1,4 +1,4 @@
-//! Members crash at each step of a write, of the beginning of an epoch, and of a state's transfer.
+//! Members crash at each step of a write, of the start of an epoch, and of a state transfer.
 
 use super::room::{Room, ms};
 use super::steps::{at_each_step, decide, with_items};
@@ -39,8 +39,8 @@ fn nobody_applies_an_item_before_all_disks_have_it() {
     room.assert_all(&["a", "b"]);
 }
 
-/// Member 3 gets the history from member 1, and then only member 2 is left beside it. If member 3 had
-/// the new epoch without all of the history, its shorter log would count.
+/// Member 3 gets the history from member 1, and is then left with only member 2. If member 3 had
+/// the new epoch without the whole history, its shorter log would win.
 #[test]
 fn s49_s50_a_member_may_crash_between_the_history_its_epoch_and_its_word() {
     let returns = || {
@@ -67,7 +67,7 @@ fn s49_s50_a_member_may_crash_between_the_history_its_epoch_and_its_word() {
     assert_eq!(disks, [(1, false), (2, false), (3, false), (3, true)]);
 }
 
-/// Member 3 starts, and the logs of the others no longer have what it lacks.
+/// Member 3 starts after the others have removed the entries that it lacks from their logs.
 fn far_behind() -> Room {
     let mut room = Room::empty(&[1, 2, 3], &[]);
     room.setup.limits.recent_entries = 1;
@@ -102,7 +102,7 @@ fn s52_one_state_is_enough_beside_writes() {
     ::room::scenarios::one_state_is_enough_beside_writes(room);
 }
 
-/// With its disk a member has also lost the numbers of its rings.
+/// A member that loses its disk also loses its ring numbers.
 #[test]
 fn s41_s53_a_voter_that_has_lost_its_disk_learns_everything_and_makes_no_quorum() {
     let mut room = with_items(3, &["a"]);

@@ -31,7 +31,7 @@ fn sessions_are_reported_while_only_the_ring_reaches_the_first_voter() {
     (1..=4).for_each(|id| room.start(id));
     room.run(ms(3000));
     decide(&mut room, 3, "a");
-    // These two are no neighbours in the ring.
+    // These two are not neighbours in the ring.
     room.cut(1, 3);
     room.members.get_mut(&1).unwrap().letters.clear();
     room.run(ms(1000));

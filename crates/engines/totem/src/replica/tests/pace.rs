@@ -1,10 +1,10 @@
-//! Members that are slow, but never for so long that the token is lost.
+//! Members that are slow, but never slow enough for the token to time out.
 
 use super::room::{Room, ms};
 use super::steps::{decide, with_items};
 use base::NodeId;
 
-/// Each sync of these members takes 300 ms, for so many syncs.
+/// Runs this many syncs, each of which takes 300 ms on the `slow` members.
 fn sync_slowly(room: &mut Room, slow: &[u64], syncs: u32) {
     for _ in 0..syncs {
         slow.iter().for_each(|id| room.hold_disk(*id));
@@ -14,7 +14,7 @@ fn sync_slowly(room: &mut Room, slow: &[u64], syncs: u32) {
     }
 }
 
-/// As [`sync_slowly`], with a write of this member in each sync.
+/// Like [`sync_slowly`], with a write by `writer` during each sync.
 fn write_slowly(room: &mut Room, writer: u64, slow: &[u64], syncs: u32) {
     for _ in 0..syncs {
         slow.iter().for_each(|id| room.hold_disk(*id));

@@ -1,4 +1,4 @@
-//! The network falls apart, and heals: only a quorum decides, and what it has decided stays.
+//! Network partitions and healing: only a quorum commits, and committed entries are never lost.
 
 use super::room::{Room, ms};
 use super::steps::{at_each_step, decide, with_items};
@@ -40,7 +40,7 @@ fn a_member_that_finds_no_ring_stops_serving() {
     decide(&mut room, 3, "a");
 }
 
-/// Member 1 has the token when it is cut off, and logs three entries. The others decide one.
+/// Member 1 holds the token when it is isolated, and logs three entries. The others commit one.
 fn with_void_tail() -> (Room, Vec<broadcast::Context>) {
     let mut room = with_items(3, &["a"]);
     room.isolate(1);
@@ -65,13 +65,14 @@ fn s47_the_tail_of_a_minority_is_cut_and_never_acknowledged() {
 fn s48_the_history_of_the_later_epoch_wins_over_a_longer_one() {
     let (mut room, _) = with_void_tail();
     room.crash(2);
-    room.restart(3); // it forgets what is decided
+    room.restart(3); // it forgets its commit index
     room.heal_anew();
     decide(&mut room, 1, "c");
     room.assert_all(&["a", "b", "c"]);
 }
 
-/// Members 1 and 2 are a quorum of the three, and the others one of the five.
+/// Members 1 and 2 are a quorum of the three voters, and the other members are a quorum of the
+/// five.
 #[test]
 fn s54_a_partition_at_any_step_of_a_change_leaves_at_most_one_side_that_decides() {
     let (three, five): ((&[u64], &[u64]), _) =
@@ -119,8 +120,8 @@ fn s55_a_member_that_does_not_know_that_it_is_left_out_answers_no_read() {
     }
 }
 
-/// A member that has caught up starts a new epoch without a new ring, and the ring goes on
-/// confirming reads meanwhile.
+/// A member that has caught up starts a new epoch without a new ring, and the ring keeps confirming
+/// reads in the meantime.
 #[test]
 fn a_read_between_two_epochs_of_one_ring_sees_all_that_is_decided() {
     for (writer, reader) in [(1, 2), (1, 3), (2, 1), (2, 3), (3, 1), (3, 2)] {
@@ -141,7 +142,7 @@ fn a_read_between_two_epochs_of_one_ring_sees_all_that_is_decided() {
     }
 }
 
-/// As the service does, the test proposes again what a new epoch has not brought.
+/// Like the service, the test proposes an item again if the new epoch has not delivered it.
 #[test]
 fn s56_pitfall_3_an_item_counts_once_at_whichever_step_the_ring_breaks() {
     let write = || {

@@ -1,4 +1,5 @@
-//! What a member knows when it is removed. Its service may have a client that waits for the change.
+//! What a member knows when it is removed. Its service may have a client that is waiting for the
+//! reconfiguration.
 
 use super::room::Room;
 use super::steps::with_items;
@@ -9,13 +10,13 @@ use base::{NodeId, Rng};
 use broadcast::View;
 use replication::{Configuration, Message as _};
 
-/// Lets one thing happen that can happen now, chosen at random. Returns whether there was any.
+/// Executes one randomly chosen pending event. Returns whether there was one.
 fn step(room: &mut Room, rng: &mut Rng) -> bool {
     let mut arrivals = room.net.deliverable();
     if arrivals.is_empty() || rng.one_in(4) {
         return room.step();
     }
-    // Late connections are what this is about, so the same few are preferred for long.
+    // The test is about delayed connections, so it prefers the same few for long periods.
     arrivals.truncate(if rng.one_in(8) { arrivals.len() } else { 1 });
     let (conn, side) = *rng.pick(&arrivals);
     room.arrive(conn, side)
@@ -42,7 +43,7 @@ fn a_member_that_removes_itself_knows_the_outcome_before_it_stops_serving() {
     }
 }
 
-/// TCP joins what was sent apart, so both messages may come in one piece.
+/// TCP can coalesce separate writes, so both messages may arrive in one read.
 #[test]
 fn a_decision_and_a_removal_in_one_piece_are_handled_in_their_order() {
     let mut room = with_items(4, &["a"]);

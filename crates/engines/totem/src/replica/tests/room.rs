@@ -1,4 +1,4 @@
-//! Replicas in a room: what the crate `room` must know of them.
+//! The adapter that lets the test harness in the crate `room` run replicas.
 
 use crate::replica::message::Letter;
 use crate::replica::{Config, Durable, EPOCH, Evidence, HISTORY, RING, Replica, Role, Status};
@@ -14,7 +14,7 @@ use std::time::Duration;
 
 pub(super) type Room = ::room::Room<Setup>;
 
-/// What all members are told at their start.
+/// The settings with which all members start.
 #[derive(Clone, Debug)]
 pub(super) struct Setup {
     pub(super) initial: Configuration,
@@ -29,7 +29,7 @@ pub(super) struct Setup {
     pub(super) stores_identity: bool,
 }
 
-/// What was ever seen.
+/// The observations collected over the whole run.
 #[derive(Default)]
 pub(super) struct Truth {
     /// The ring of each epoch that has begun.

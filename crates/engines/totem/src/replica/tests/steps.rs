@@ -1,8 +1,8 @@
-//! What the scenarios of replicas share.
+//! Helpers shared by the replica tests.
 
 use super::room::{Room, ms};
 
-/// Members that have applied these items of member 1, with which the token rests.
+/// An ensemble that has applied these items from member 1, which holds the token.
 pub(super) fn with_items(size: u64, texts: &[&str]) -> Room {
     let mut room = Room::of(size);
     room.elect();
@@ -11,7 +11,8 @@ pub(super) fn with_items(size: u64, texts: &[&str]) -> Room {
     room
 }
 
-/// Waits until all that run are in one epoch. They must then apply this item of a member.
+/// Waits until all running members are in one epoch, proposes an item on member `id`, and asserts
+/// that all apply it.
 pub(super) fn decide(room: &mut Room, id: u64, text: &str) {
     room.until("all are in one ring", |room| {
         room.members.keys().all(|id| room.status(*id).members.len() == room.members.len())
@@ -24,15 +25,15 @@ pub(super) fn decide(room: &mut Room, id: u64, text: &str) {
     }
 }
 
-/// Gives `strike` the room as `begin` leaves it, then as it is one step later, and so on until it is at
-/// rest.
+/// Calls `strike` with the ensemble that `begin` returns, then with that ensemble one step later,
+/// and so on until it is idle.
 pub(super) fn at_each_step(begin: impl Fn() -> Room, mut strike: impl FnMut(Room)) {
     for steps in 0.. {
         let mut room = begin();
         if !(0..steps).all(|_| room.step()) {
             return;
         }
-        println!("after {steps} steps"); // shown if it fails
+        println!("after {steps} steps"); // shown if the test fails
         strike(room);
     }
 }

@@ -1,4 +1,5 @@
-//! Whose datagrams by UDP count. The test is the port of member 1; the simulator has whole rings by UDP.
+//! Which UDP datagrams a member accepts. The test acts as the UDP port of member 1; the simulator
+//! tests whole rings over UDP.
 
 use super::room::ms;
 use super::steps::with_items;
@@ -9,7 +10,8 @@ use broadcast::{Input, LinkId};
 
 const INLET: LinkId = LinkId::accepted(1000);
 
-/// Whether member 1 believes a datagram in which member 2 leaves, so long after an offer of member 2.
+/// Whether member 1 accepts a Leave datagram from member 2 that arrives `later_ms` after member 2's
+/// offer.
 fn is_heard(offer: &str, later_ms: u64) -> bool {
     let mut room = with_items(3, &["a"]);
     let engine = &mut room.members.get_mut(&1).unwrap().engine;
